@@ -111,7 +111,6 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/settings/list_settings.c \
 	src/decision/settings/settings.c \
 	src/decision/settings/settings.def \
-	src/decision/sim/baseline_breakers.c \
 	src/decision/sim/breaker.c \
 	src/decision/sim/hpa.c \
 	src/decision/sim/internal.h \

@@ -650,12 +650,6 @@ rego_query_free(struct rego_query *query)
 	arena_free(query->arena);
 }
 
-size_t
-rego_query_n_exprs(const struct rego_query *query)
-{
-	return query->compiled.n_exprs;
-}
-
 struct ast_loc
 rego_query_expr(const struct rego_query *query, size_t i)
 {

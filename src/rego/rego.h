@@ -141,8 +141,6 @@ MUST_CHECK enum err rego_prepare_rule(struct rego_policy *policy, size_t i,
 
 /* Frees a query and releases its policy. Accepts NULL. */
 void rego_query_free(struct rego_query *query);
-/* Returns the number of expression values in each result of the query. */
-size_t rego_query_n_exprs(const struct rego_query *query);
 
 /* Returns the location and the text of expression `i`. */
 struct ast_loc rego_query_expr(const struct rego_query *query, size_t i);

@@ -25,7 +25,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "decision/sim/sim.h"
+#include "bench/baselines.h"
 #include "policy_bundle.h"
 
 enum { NAMES_MAX = 16, SEEDS_MAX = 1000, THREADS_MAX = 64 };

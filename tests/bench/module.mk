@@ -119,7 +119,7 @@ check_PROGRAMS += tests/bench/bench_closed_loop
 EXTRA_DIST += tests/bench/closed_loop_data.json tests/bench/scenarios/circuits.yaml \
 	tests/bench/scenarios/circuits_edge_cases.yaml \
 	tests/bench/scenarios/scaling.yaml
-tests_bench_bench_closed_loop_SOURCES = tests/bench/bench_closed_loop.c
+tests_bench_bench_closed_loop_SOURCES = tests/bench/bench_closed_loop.c $(sim_baselines)
 tests_bench_bench_closed_loop_LDADD = $(DECISION_LIBS)
 
 check_PROGRAMS += tests/bench/bench_harm
@@ -131,7 +131,7 @@ tests_bench_bench_harm_LDADD = $(DECISION_LIBS)
 
 check_PROGRAMS += tests/bench/bench_circuit_harm
 EXTRA_DIST += tests/bench/harm/circuit_summary.py
-tests_bench_bench_circuit_harm_SOURCES = tests/bench/harm/bench_circuit_harm.c
+tests_bench_bench_circuit_harm_SOURCES = tests/bench/harm/bench_circuit_harm.c $(sim_baselines)
 tests_bench_bench_circuit_harm_LDADD = $(DECISION_LIBS) -lm
 
 # The accelerated clock for soak_test.py. It is preloaded, so it omits DEV_CFLAGS.

@@ -2,7 +2,7 @@
  * rejected one must have an error message. */
 #include <stdlib.h>
 
-#include "decision/sim/sim.h"
+#include "bench/baselines.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

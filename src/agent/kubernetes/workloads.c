@@ -167,14 +167,6 @@ workloads_get(const struct workloads *workloads, struct str key)
 	return entry == NULL ? NULL : &entry->public;
 }
 
-const struct workload *
-workloads_next(const struct workloads *workloads, size_t *i)
-{
-	const struct map_entry *e = map_next(&workloads->entries, i);
-
-	return e == NULL ? NULL : &((const struct workload_entry *)e->data)->public;
-}
-
 void
 workloads_subscribe(struct workloads *workloads, workloads_fn *fn, void *owner)
 {

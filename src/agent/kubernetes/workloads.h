@@ -46,9 +46,6 @@ struct workloads;
 /* Returns the workload of a target, or NULL if the key is not tracked. */
 const struct workload *workloads_get(const struct workloads *workloads, struct str key);
 
-/* Returns the next tracked workload, or NULL at the end. Start with `*i` set to 0. */
-const struct workload *workloads_next(const struct workloads *workloads, size_t *i);
-
 /* Receives a workload of which any field has changed. */
 typedef void workloads_fn(void *owner, const struct workload *workload);
 

@@ -161,30 +161,6 @@ wire_get_u64(struct value object, const char *name, uint64_t *ret,
 	return e;
 }
 
-enum err
-wire_get_i64(struct value object, const char *name, int64_t *ret,
-    struct diag *diag)
-{
-	struct value v;
-	enum err e = get_typed(object, name, WIRE_FIELD_I64, &v, diag);
-
-	if (e == OK)
-		*ret = v.i;
-	return e;
-}
-
-enum err
-wire_get_bool(struct value object, const char *name, bool *ret,
-    struct diag *diag)
-{
-	struct value v;
-	enum err e = get_typed(object, name, WIRE_FIELD_BOOL, &v, diag);
-
-	if (e == OK)
-		*ret = v.tag == VALUE_TRUE;
-	return e;
-}
-
 struct str
 wire_str_or(struct value object, const char *name, struct str fallback)
 {

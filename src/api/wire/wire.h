@@ -167,13 +167,6 @@ MUST_CHECK enum err wire_get_str(struct value object, const char *name,
 MUST_CHECK enum err wire_get_u64(struct value object, const char *name,
     uint64_t *ret, struct diag *diag);
 
-/* Reads a required signed integer field. Fails like wire_get_str(). */
-MUST_CHECK enum err wire_get_i64(struct value object, const char *name,
-    int64_t *ret, struct diag *diag);
-
-/* Reads a required boolean field. Fails like wire_get_str(). */
-MUST_CHECK enum err wire_get_bool(struct value object, const char *name,
-    bool *ret, struct diag *diag);
 /* Returns a field of any type, or VALUE_UNDEF if it is absent. */
 struct value wire_get(struct value object, const char *name);
 

@@ -162,8 +162,8 @@ run_scenario(const struct call *call, const struct sim_scenario *scenario,
     const struct pipeline_policy *policy, struct sim_run *f)
 {
 	const struct simulate_options *options = call->options;
-	const struct sim_run_options opts = { .breaker = sim_breaker_find("regent"),
-		.scaler = sim_scaler_find("regent"),
+	const struct sim_run_options opts = { .breaker = &rule_regent,
+		.scaler = &scaler_regent,
 		.seed = options->seed,
 		.policy = policy != NULL ? policy : pipeline_default_policy(),
 		.key = options->target,

@@ -9,19 +9,6 @@
 
 #include "base/control_chars.h"
 
-const char *
-exit_text(enum exit_code code)
-{
-	switch (code) {
-#define X(name, status, text) \
-	case EXIT_##name: \
-		return text;
-#include "cli/core/exit.def"
-#undef X
-	}
-	return "";
-}
-
 enum exit_code
 command_usage(const struct command *command, const char *fmt, ...)
 {

@@ -52,9 +52,6 @@ extern const struct command *const commands[]; /* NULL-terminated; defined in ma
 const struct command *command_find(const char *const *words, size_t n,
     size_t *ret_used);
 
-/* Returns the static help text for an exit code. */
-const char *exit_text(enum exit_code code);
-
 /* Appends the help for `command`, or the overview of all commands if it is NULL. */
 void help_command(const struct command *command, struct buf *out);
 /* Appends the subcommands of the group `word`. Returns false if there are none. */

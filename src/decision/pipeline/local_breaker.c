@@ -140,20 +140,3 @@ pipeline_local_allows_limit(const struct pipeline_policy *policy, const struct r
 	arena_free(arena);
 	return allowed;
 }
-
-const char *
-pipeline_local_settings_error(const struct pipeline_tick *tick,
-    const struct pipeline_local *local, struct arena *arena)
-{
-	struct row_circuit row;
-	struct object object;
-	struct value settings;
-	const char *error;
-
-	build_row(local, &row);
-	if (!object_init_circuit(&object, tick, &row, arena))
-		return NULL;
-	error = evaluate_call_settings(&object, local->input, &settings);
-	object_fini(&object);
-	return error;
-}

@@ -498,9 +498,6 @@ MUST_CHECK enum err rollout_rules_validate(struct value release, struct diag *di
 void pipeline_local_read(const struct pipeline_tick *tick,
     struct pipeline_local *local, const struct breaker_settings *settings,
     struct arena *arena);
-/* Returns why the policy's call settings for that input are invalid, or NULL. */
-const char *pipeline_local_settings_error(const struct pipeline_tick *tick,
-    const struct pipeline_local *local, struct arena *arena);
 /* Evaluates the policy on that input. It does not use the window store, so it
  * may run on another thread. */
 void pipeline_local_evaluate(const struct pipeline_tick *tick,

@@ -187,10 +187,6 @@ struct sim_breaker {
 	unsigned (*opened)(void *rule);
 };
 
-extern const struct sim_breaker rule_gobreaker, rule_resilience4j, rule_envoy,
-    rule_google, rule_vegas; /* baseline_breakers.c */
-extern const struct sim_breaker rule_regent; /* breaker.c */
-
 /* An autoscaler implementation. It observes calls and decides once per second. */
 struct sim_scaler {
 	const char *name;
@@ -203,7 +199,10 @@ struct sim_scaler {
 	    unsigned ready, unsigned *desired, struct diag *diag);
 };
 
-extern const struct sim_scaler scaler_hpa, scaler_regent;
+enum { SIM_REPLICAS_MAX = 100 }; /* The maximum size under every autoscaler. */
+
+/* Returns the calls per second that an autoscaler aims at for each replica. */
+double sim_target_rate(const struct sim_scenario *s);
 
 /* Counts a change of the desired replicas in `result`, unless the counts are equal. */
 void sim_count_change(struct sim_run_result *result, unsigned previous, unsigned desired);

@@ -1,81 +1,13 @@
-/* The simulator's autoscalers: Regent's pipeline with the production guards,
- * and the HPA model. Both observe calls when they end. */
+/* Regent as the simulator's autoscaler: the pipeline with the production guards.
+ * It observes calls when they end. */
 #include "decision/pipeline/internal.h"
 #include "decision/sim/internal.h"
 
-enum { REPLICAS_MAX = 100 };
-
-static double
-target_rate(const struct sim_scenario *s)
+double
+sim_target_rate(const struct sim_scenario *s)
 {
 	return s->capacity * s->utilisation;
 }
-
-/* The HPA */
-
-struct hpa_scaler {
-	const struct sim_scenario *scenario;
-	struct sim_hpa *hpa;
-	unsigned ended[SIM_HPA_RATE_S]; /* Completed calls per second. */
-	int64_t at_s;
-};
-
-static void *
-hpa_begin(struct sim_ctx *loop)
-{
-	struct hpa_scaler *p = mem_zalloc(sizeof(*p));
-
-	p->scenario = loop->scenario;
-	p->hpa = sim_hpa_new((unsigned)loop->scenario->instances, REPLICAS_MAX,
-	    300);
-	return p;
-}
-
-static void
-hpa_end(void *scaler)
-{
-	struct hpa_scaler *p = scaler;
-
-	sim_hpa_free(p->hpa);
-	mem_free(p);
-}
-
-static void
-hpa_ended(void *scaler, const struct call *call, bool ok)
-{
-	struct hpa_scaler *p = scaler;
-
-	UNUSED(call);
-	UNUSED(ok);
-	p->ended[p->at_s % SIM_HPA_RATE_S]++;
-}
-
-static enum err
-hpa_second(void *scaler, int64_t at_s, unsigned replicas, unsigned ready,
-    unsigned *desired, struct diag *diag)
-{
-	struct hpa_scaler *p = scaler;
-	double rate = 0;
-
-	/* The HPA works from the Deployment's desired count. */
-	UNUSED(replicas);
-	UNUSED(ready);
-	UNUSED(diag);
-	if (at_s >= SIM_HPA_RATE_S && at_s % SIM_HPA_S == 0) {
-		for (size_t i = 0; i < SIM_HPA_RATE_S; i++)
-			rate += p->ended[i];
-		*desired = sim_hpa_decide(p->hpa, at_s, *desired,
-		    rate / SIM_HPA_RATE_S, target_rate(p->scenario));
-	}
-	p->at_s = at_s;
-	p->ended[at_s % SIM_HPA_RATE_S] = 0;
-	return OK;
-}
-
-const struct sim_scaler scaler_hpa = { "hpa", hpa_begin, hpa_end, NULL,
-	hpa_ended, hpa_second };
-
-/* -- Regent ----------------------------------------------------------------- */
 
 struct target {
 	struct sim_ctx *loop;
@@ -201,40 +133,3 @@ scaler_regent_reporter(void *scaler)
 
 const struct sim_scaler scaler_regent = { "regent", regent_begin, regent_end,
 	regent_denied, regent_ended, regent_second };
-
-/* Lookup by name */
-
-static const struct sim_breaker *const rules[] = { &rule_regent, &rule_gobreaker,
-	&rule_resilience4j, &rule_envoy, &rule_google, &rule_vegas };
-static const struct sim_scaler *const scalers[] = { &scaler_regent,
-	&scaler_hpa };
-
-const char *
-sim_breaker_name(size_t i)
-{
-	return i < ARRAY_LEN(rules) ? rules[i]->name : NULL;
-}
-
-const char *
-sim_scaler_name(size_t i)
-{
-	return i < ARRAY_LEN(scalers) ? scalers[i]->name : NULL;
-}
-
-const struct sim_breaker *
-sim_breaker_find(const char *name)
-{
-	for (size_t i = 0; i < ARRAY_LEN(rules); i++)
-		if (strcmp(rules[i]->name, name) == 0)
-			return rules[i];
-	return NULL;
-}
-
-const struct sim_scaler *
-sim_scaler_find(const char *name)
-{
-	for (size_t i = 0; i < ARRAY_LEN(scalers); i++)
-		if (strcmp(scalers[i]->name, name) == 0)
-			return scalers[i];
-	return NULL;
-}

@@ -81,16 +81,9 @@ MUST_CHECK enum err sim_scenario_read(struct arena *arena, struct value v,
 struct sim_breaker;
 struct sim_scaler;
 
-/* Returns the breaker implementation `name`, or NULL. */
-const struct sim_breaker *sim_breaker_find(const char *name);
-
-/* Returns the autoscaler implementation `name`, or NULL. */
-const struct sim_scaler *sim_scaler_find(const char *name);
-/* Returns the name of breaker `i`, or NULL after the last. */
-const char *sim_breaker_name(size_t i);
-
-/* Returns the name of autoscaler `i`, or NULL after the last. */
-const char *sim_scaler_name(size_t i);
+/* Regent's own. tests/bench/baselines.h has others, for comparison. */
+extern const struct sim_breaker rule_regent;
+extern const struct sim_scaler scaler_regent;
 
 /* The Kubernetes HPA */
 

@@ -119,7 +119,7 @@ check_timeouts(struct net_stream *stream, uint64_t now)
 		    "write timed out: the peer is not reading");
 		return;
 	}
-	if (stream->paused || stream->state == FINISHING)
+	if (stream->state == FINISHING)
 		return;
 	if (stream->in.len != 0 &&
 	    has_expired(now, stream->frame_at, config->frame_timeout_ms))
@@ -143,8 +143,8 @@ on_poll(uv_timer_t *timer)
 	flush(stream);
 	if (stream->throttled_at != 0)
 		step_handshake(stream);
-	if (stream->state == OPENED && !stream->paused && stream->in.len != 0)
-		parse(stream); /* frames buffered while paused */
+	if (stream->state == OPENED && stream->in.len != 0)
+		parse(stream); /* A throttled handshake may have ended with frames. */
 	if (stream->state == CLOSING)
 		return;
 	check_timeouts(stream, uv_now(timer->loop));
@@ -278,7 +278,7 @@ find_frame(struct net_stream *stream, size_t at, struct str *ret)
 	return stream->in.len - at - NET_FRAME_HEADER >= len;
 }
 
-/* Delivers complete frames until the stream is paused or closed. */
+/* Delivers complete frames until the stream is closed. */
 static void
 parse(struct net_stream *stream)
 {
@@ -288,8 +288,7 @@ parse(struct net_stream *stream)
 	if (stream->parsing)
 		return;
 	stream->parsing = true;
-	while (stream->state == OPENED && !stream->paused &&
-	    find_frame(stream, at, &frame)) {
+	while (stream->state == OPENED && find_frame(stream, at, &frame)) {
 		stream->idle_at = uv_now(stream->timer.loop);
 		stream->frame_at = stream->idle_at;
 		stream->ops->on_frame(stream, (const unsigned char *)frame.p,
@@ -653,26 +652,6 @@ net_stream_finish(struct net_stream *stream)
 	}
 	stream->state = FINISHING;
 	IGNORE_RESULT(uv_read_stop(&stream->h.stream));
-}
-
-void
-net_stream_pause(struct net_stream *stream)
-{
-	if (stream->state != OPENED || stream->paused)
-		return;
-	stream->paused = true;
-	IGNORE_RESULT(uv_read_stop(&stream->h.stream));
-}
-
-void
-net_stream_resume(struct net_stream *stream)
-{
-	if (stream->state != OPENED || !stream->paused)
-		return;
-	stream->paused = false;
-	stream->frame_at = stream->idle_at = uv_now(stream->timer.loop);
-	IGNORE_RESULT(uv_read_start(&stream->h.stream, on_alloc, on_read));
-	timer_start(stream, 0); /* deliver buffered frames */
 }
 
 void

@@ -101,11 +101,6 @@ bool net_stream_is_tls(const struct net_stream *stream);
 void net_stream_close(struct net_stream *stream);
 /* Stops reading and closes the stream once the send queue is empty. */
 void net_stream_finish(struct net_stream *stream);
-/* Stops reading, for backpressure. Read timeouts do not apply while paused. */
-void net_stream_pause(struct net_stream *stream);
-
-/* Resumes reading. Buffered frames are delivered in the next loop iteration. */
-void net_stream_resume(struct net_stream *stream);
 
 /* Replaces the `data` that callbacks receive. */
 void net_stream_set_data(struct net_stream *stream, void *data);

@@ -26,7 +26,7 @@ struct net_stream {
 	struct conn_slot slot; /* slot in the listener's connection limit */
 	enum stream_state state;
 	bool quiet; /* never reported to the owner, so its close is not either */
-	bool paused, parsing;
+	bool parsing;
 	/* Loop time in ms since which the handshake in `raw` has been
 	 * throttled, or 0. */
 	uint64_t throttled_at;

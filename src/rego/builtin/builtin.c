@@ -176,17 +176,6 @@ builtin_is_pure(const struct builtin *builtin)
 }
 
 const struct builtin *
-builtin_find_infix(struct str infix)
-{
-	size_t i;
-
-	for (i = 0; i < ARRAY_LEN(table); i++)
-		if (table[i].infix != NULL && str_eq_c(infix, table[i].infix))
-			return &table[i];
-	return NULL;
-}
-
-const struct builtin *
 builtin_all(size_t *ret_n)
 {
 	*ret_n = ARRAY_LEN(table);

@@ -92,8 +92,6 @@ const struct builtin *builtin_find(struct str name);
 /* Calls the application-defined builtin that the context names. */
 builtin_fn builtin_call_custom;
 
-/* Returns the builtin for an infix operator such as "+", or NULL. */
-const struct builtin *builtin_find_infix(struct str infix);
 /* Returns all builtins, sorted by name, and their number in `*ret_n`. */
 const struct builtin *builtin_all(size_t *ret_n);
 /* Frees a context's cache. Accepts NULL. */

@@ -212,7 +212,6 @@ program_build(struct regex *regex, struct node *tree,
 	regex->insts = b.insts.items;
 	regex->n_insts = (uint32_t)b.insts.n;
 	regex->classes = b.classes.items;
-	regex->n_classes = (uint32_t)b.classes.n;
 	regex->start = start;
 	regex->asserts = b.asserts;
 	find_prefix(regex);

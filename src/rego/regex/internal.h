@@ -182,7 +182,6 @@ struct regex {
 	struct inst *insts;
 	uint32_t n_insts, start;
 	struct program_class *classes;
-	uint32_t n_classes;
 	struct str *names;
 	size_t n_groups;
 	struct str prefix; /* literal prefix of every match */

@@ -35,13 +35,11 @@ struct ast_schema {
 /* Settings for OPA's compile API. They are parsed and printed but have no effect. */
 struct ast_compile {
 	struct ast_list unknowns; /* TERM_REFs; NULL for an element that is not a string */
-	bool has_unknowns;
 	struct ast_term *mask_rule; /* TERM_REF, or NULL */
 };
 
 struct ast_annotation {
 	struct ast_loc loc; /* "# METADATA"; the text covers the whole block */
-	struct ast_loc end_loc; /* the block's last comment */
 	enum ast_scope scope;
 	struct str scope_text; /* as written */
 	bool entrypoint;

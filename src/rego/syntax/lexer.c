@@ -550,7 +550,6 @@ skip_space(struct lexer *lexer, struct lex_token *token,
 		lexer_begin(lexer, token);
 		token->space_before = true;
 		token->newline_before |= c == '\n';
-		token->after_comment |= c == '#';
 		if (c == '#') {
 			skip_comment(lexer, on_comment, arg);
 		} else {

@@ -32,7 +32,6 @@ struct lex_token {
 	unsigned row, col;
 	struct str lit; /* the token's source text */
 	bool space_before, newline_before;
-	bool after_comment; /* a comment precedes the token */
 	const char *error; /* TOKEN_ILLEGAL: the error message */
 	const char *earlier_errors[2]; /* further messages, reported before `error`, or NULL */
 };

@@ -516,7 +516,6 @@ read_unknowns(struct reader *r, const struct yaml_node *list)
 
 	if (list->kind != YAML_KIND_SEQUENCE)
 		return OK;
-	compile->has_unknowns = list->n > 0;
 	compile->unknowns.n = list->n;
 	compile->unknowns.items = arena_zalloc(r->arena,
 	    (list->n + 1) * sizeof(*compile->unknowns.items));
@@ -714,7 +713,6 @@ annotation_parse(struct arena *arena, const struct ast_comment *first,
 	r.a->loc = first->loc;
 	r.a->loc.text = str_from(arena_strndup(arena, whole.data, whole.len),
 	    whole.len);
-	r.a->end_loc = n > 0 ? rest[n - 1].loc : first->loc;
 	if (trim(buf_str(&text)).len == 0) {
 		*ret_error = "expected METADATA block, found whitespace";
 		e = ERR_SYNTAX;

@@ -39,7 +39,6 @@ enum {
 	STORE_VALUE_MAX = 1 << 20,
 	STORE_VIEWS_MAX = 120, /* concurrent views */
 	STORE_MAP_DEFAULT = 1 << 30,
-	STORE_MAP_SMALL = 64 << 20, /* for development and tests */
 	STORE_MAP_MIN = 1 << 20,
 };
 

@@ -9,7 +9,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "decision/sim/sim.h"
+#include "bench/baselines.h"
 
 enum {
 	RECOVERY_S = 30,

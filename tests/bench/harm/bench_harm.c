@@ -60,7 +60,7 @@ static void
 play(const struct sim_scenario *scenario, bool is_regent, struct run *run)
 {
 	const struct sim_run_options options = { .seed = 1, .policy = pipeline_default_policy(),
-		.scaler = is_regent ? sim_scaler_find("regent") : NULL,
+		.scaler = is_regent ? &scaler_regent : NULL,
 		.baseline = run->hpa != NULL ? decide_hpa : NULL,
 		.circuit = VALUE_UNDEF, .target = VALUE_UNDEF,
 		.second = on_second, .decided = on_decision, .ctx = run };

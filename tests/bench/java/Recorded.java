@@ -1,4 +1,4 @@
-// Validates the resilience4j model in src/decision/sim/baseline_breakers.c by replaying
+// Validates the resilience4j model in tests/bench/baseline_breakers.c by replaying
 // the output of `bench_closed_loop --steps` against the real library.
 import io.github.resilience4j.circuitbreaker.CircuitBreaker;
 import io.github.resilience4j.circuitbreaker.CircuitBreakerConfig;

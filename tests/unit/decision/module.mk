@@ -45,6 +45,7 @@ decision_tests = \
 	tests/unit/decision/scaling/test_guard_invariants \
 	tests/unit/decision/scaling/test_evidence_guards \
 	tests/unit/decision/breaker/test_half_open
+sim_baselines = tests/bench/baselines.h tests/bench/baseline_breakers.c tests/bench/baseline_hpa.c
 check_PROGRAMS += $(decision_tests)
 TESTS += $(decision_tests)
 EXTRA_DIST += \
@@ -59,6 +60,8 @@ tests_unit_decision_backtest_test_change_log_LDADD = $(DECISION_LIBS) $(TEST_LIB
 tests_unit_decision_backtest_test_pipeline_builtin_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_breaker_test_probe_assignment_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_breaker_test_state_machine_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
+tests_unit_decision_breaker_test_limiter_SOURCES = \
+	tests/unit/decision/breaker/test_limiter.c $(sim_baselines)
 tests_unit_decision_breaker_test_limiter_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_breaker_test_load_shedding_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_driver_test_service_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
@@ -90,9 +93,15 @@ tests_unit_decision_rollout_test_stress_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_scaling_test_guard_chain_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_scaling_test_limit_guards_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_settings_test_settings_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
+tests_unit_decision_sim_test_baseline_breakers_SOURCES = \
+	tests/unit/decision/sim/test_baseline_breakers.c $(sim_baselines)
 tests_unit_decision_sim_test_baseline_breakers_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
+tests_unit_decision_sim_test_event_loop_SOURCES = \
+	tests/unit/decision/sim/test_event_loop.c $(sim_baselines)
 tests_unit_decision_sim_test_event_loop_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_report_test_report_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
+tests_unit_decision_sim_test_scaler_SOURCES = \
+	tests/unit/decision/sim/test_scaler.c $(sim_baselines)
 tests_unit_decision_sim_test_scaler_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_sim_test_scenario_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_sim_test_service_model_LDADD = $(DECISION_LIBS) $(TEST_LIBS)

@@ -230,16 +230,10 @@ accessors_check_name_and_type(void **state)
 {
 	struct value v = json("{\"s\":\"x\",\"n\":-3,\"b\":true,\"z\":null}");
 	struct str text;
-	int64_t i;
 	uint64_t u;
-	bool b;
 
 	UNUSED(state);
 	assert_int_equal(wire_get_str(v, "s", &text, NULL), OK);
-	assert_int_equal(wire_get_i64(v, "n", &i, NULL), OK);
-	assert_int_equal(i, -3);
-	assert_int_equal(wire_get_bool(v, "b", &b, NULL), OK);
-	assert_true(b);
 	assert_int_equal(wire_get_u64(v, "n", &u, &diag), ERR_INVAL);
 	assert_string_equal(diag.text,
 	    "field \"n\" is not a non-negative integer");

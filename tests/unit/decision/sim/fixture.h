@@ -10,6 +10,7 @@
 
 #include <cmocka.h>
 
+#include "bench/baselines.h"
 #include "decision/sim/internal.h"
 
 /* Parses one scenario, which may be abbreviated as "load: 10". */

@@ -30,7 +30,7 @@ struct end {
 	char last[64];
 	enum err reason;
 	struct diag diag;
-	bool echo, pause, close_at_frame, finish_at_frame;
+	bool echo, close_at_frame, finish_at_frame;
 };
 
 static uv_loop_t loop;
@@ -51,8 +51,6 @@ on_open(struct net_stream *stream, void *data)
 
 	end->stream = stream;
 	end->n_opened++;
-	if (end->pause)
-		net_stream_pause(stream);
 }
 
 static void
@@ -486,28 +484,6 @@ batched_frames_use_one_write(void **state)
 }
 
 static void
-resume_delivers_paused_frames(void **state)
-{
-	struct end server = { .pause = true }, client = { 0 };
-	struct net_address address;
-
-	UNUSED(state);
-	listen_any(&server, &limits, &address);
-	dial(&address, &limits, &client);
-	run_until(&client.n_opened, 1);
-	run_until(&server.n_opened, 1);
-	for (int i = 0; i < 3; i++)
-		assert_int_equal(net_stream_send(client.stream, "abc", 3), OK);
-	for (int i = 0; i < 50; i++)
-		uv_run(&loop, UV_RUN_NOWAIT);
-	assert_int_equal(server.n_frames, 0);
-	net_stream_resume(server.stream);
-	run_until(&server.n_frames, 3);
-	net_stream_close(client.stream);
-	run_until(&server.n_closed, 1);
-}
-
-static void
 more_connections_than_allowed_are_closed(void **state)
 {
 	struct end server = { 0 };
@@ -632,7 +608,6 @@ main(void)
 		TEST(close_in_on_frame_stops_delivery),
 		TEST(finish_flushes_send_queue),
 		TEST(batched_frames_use_one_write),
-		TEST(resume_delivers_paused_frames),
 		TEST(more_connections_than_allowed_are_closed),
 		TEST(unix_socket_reports_peer_credentials),
 		TEST(stale_unix_socket_is_replaced),

@@ -150,8 +150,6 @@ table_is_sorted_and_complete(void **state)
 			assert_true(strcmp(all[i - 1].name, all[i].name) < 0);
 	}
 	assert_null(builtin_find(STR("no.such")));
-	assert_string_equal(builtin_find_infix(STR("+"))->name, "plus");
-	assert_null(builtin_find_infix(STR("++")));
 }
 
 static void

@@ -11,6 +11,7 @@
  *
  * contrib/bench verifies the first two by replaying recorded calls through the
  * real libraries (tests/bench/go and tests/bench/java). */
+#include "bench/baselines.h"
 #include "decision/sim/internal.h"
 
 enum {
@@ -165,7 +166,7 @@ gobreaker_ended(void *rule, const struct call *call, bool ok)
 		client_enter(c, client, OPEN);
 }
 
-const struct sim_breaker rule_gobreaker = { "gobreaker", clients_begin, mem_free,
+static const struct sim_breaker rule_gobreaker = { "gobreaker", clients_begin, mem_free,
 	gobreaker_admits, NULL, gobreaker_ended, NULL, clients_opened };
 
 /* -- resilience4j ---------------------------------------------------------- */
@@ -208,7 +209,7 @@ resilience4j_ended(void *rule, const struct call *call, bool ok)
 	}
 }
 
-const struct sim_breaker rule_resilience4j = { "resilience4j", clients_begin,
+static const struct sim_breaker rule_resilience4j = { "resilience4j", clients_begin,
 	mem_free, resilience4j_admits, NULL, resilience4j_ended, NULL,
 	clients_opened };
 
@@ -239,7 +240,7 @@ envoy_ended(void *rule, const struct call *call, bool ok)
 	window_add(w, at_s, ENVOY_S, 1, ok);
 }
 
-const struct sim_breaker rule_envoy = { "envoy", clients_begin, mem_free,
+static const struct sim_breaker rule_envoy = { "envoy", clients_begin, mem_free,
 	envoy_admits, NULL, envoy_ended, NULL, NULL };
 
 /* -- Google ---------------------------------------------------------------- */
@@ -270,7 +271,7 @@ google_ended(void *rule, const struct call *call, bool ok)
 	window_add(w, at_s, GOOGLE_S, 0, ok);
 }
 
-const struct sim_breaker rule_google = { "google", clients_begin, mem_free,
+static const struct sim_breaker rule_google = { "google", clients_begin, mem_free,
 	google_admits, NULL, google_ended, NULL, NULL };
 
 /* -- Vegas ----------------------------------------------------------------- */
@@ -317,5 +318,17 @@ vegas_ended(void *rule, const struct call *call, bool ok)
 	v->limit = MIN(MAX(v->limit, 1), VEGAS_MAX);
 }
 
-const struct sim_breaker rule_vegas = { "vegas", clients_begin, mem_free,
+static const struct sim_breaker rule_vegas = { "vegas", clients_begin, mem_free,
 	vegas_admits, NULL, vegas_ended, NULL, NULL };
+
+const struct sim_breaker *
+sim_breaker_find(const char *name)
+{
+	static const struct sim_breaker *const rules[] = { &rule_regent, &rule_gobreaker,
+		&rule_resilience4j, &rule_envoy, &rule_google, &rule_vegas };
+
+	for (size_t i = 0; i < ARRAY_LEN(rules); i++)
+		if (strcmp(rules[i]->name, name) == 0)
+			return rules[i];
+	return NULL;
+}
