@@ -186,7 +186,6 @@ importer_sources = \
 	src/cli/kubernetes/keda_cron.c \
 	src/cli/kubernetes/keda_rabbitmq.c \
 	src/cli/kubernetes/keda_served.c \
-	src/cli/kubernetes/object_literal.h \
 	src/cli/kubernetes/source_field.c \
 	src/cli/kubernetes/source_field.h \
 	src/cli/kubernetes/translation.c \

@@ -18,10 +18,6 @@ enum {
 
 #define APPROVE_ANNOTATION CUSTOM_RESOURCE_GROUP "/approve"
 
-/* Builds an object from { name, value } pairs. Undefined values are left out. */
-#define OBJECT(arena, ...) \
-	wire_object(arena, (const struct wire_field[]){ __VA_ARGS__, { NULL, VALUE_UNDEF } })
-
 enum resource_kind { KIND_TARGET, KIND_CIRCUIT, KIND_BUNDLE, KIND__COUNT };
 
 struct resource_type {

@@ -87,6 +87,9 @@ struct wire_field {
 	struct value value;
 };
 
+/* Makes such an array from { name, value } pairs. It lasts until the end of the block. */
+#define FIELDS(...) ((const struct wire_field[]){ __VA_ARGS__, { 0 } })
+
 /* Encodes a message like wire_encode(), from an array of fields. Undefined
  * values are omitted. */
 MUST_CHECK enum err wire_encode_fields(enum wire_type type,
@@ -187,6 +190,8 @@ bool wire_bool_or(struct value object, const char *name, bool fallback);
 /* Builds an object in `arena` from fields terminated by { NULL }. Undefined
  * values are omitted. */
 struct value wire_object(struct arena *arena, const struct wire_field fields[]);
+/* Calls wire_object() with { name, value } pairs. */
+#define OBJECT(arena, ...) wire_object(arena, FIELDS(__VA_ARGS__))
 /* Returns an object with only the named fields of `object`. */
 struct value wire_select_fields(struct arena *arena, struct value object,
     const char *const names[], size_t n);

@@ -3,7 +3,7 @@
  * merged with crd_parts.yaml. All input is compiled in, and therefore trusted. */
 #include "api/row/metric_entry.h"
 #include "cli/core/command.h"
-#include "cli/kubernetes/object_literal.h"
+#include "api/wire/wire.h"
 #include "cli/kubernetes/yaml_output.h"
 #include "cli/manual/topics.h"
 #include "kubernetes/resources/convert.h"

@@ -17,9 +17,6 @@
 #define SERVICE_ACCOUNT "/var/run/secrets/kubernetes.io/serviceaccount"
 /* This annotation is a digest of everything that determines a Secret's contents. */
 #define INPUTS "regent.example/inputs"
-#define OBJECT(sync, ...) wire_object((sync)->arena, \
-	(struct wire_field[]){ __VA_ARGS__, { NULL, VALUE_UNDEF } })
-
 enum { ITEMS_MAX = 1 + PKI_HOSTS_MAX };
 
 struct sync_options {
@@ -128,16 +125,16 @@ static enum err
 write_secret(struct sync *sync, struct secret *secret, struct value data, const char *inputs)
 {
 	struct value version = k8s_field(secret->current, "metadata.resourceVersion");
-	struct value metadata = OBJECT(sync, { "name", value_string_c(secret->name) },
+	struct value metadata = OBJECT(sync->arena, { "name", value_string_c(secret->name) },
 	    { "resourceVersion", version },
-	    { "labels", OBJECT(sync, { "app.kubernetes.io/name", value_string_c("regent") }) },
-	    { "annotations", OBJECT(sync, { INPUTS, wire_text_c(inputs) }) });
+	    { "labels", OBJECT(sync->arena, { "app.kubernetes.io/name", value_string_c("regent") }) },
+	    { "annotations", OBJECT(sync->arena, { INPUTS, wire_text_c(inputs) }) });
 	bool exists = value_defined(secret->current);
 	enum err e = call_api(sync, (struct k8s_request){
 	    .verb = exists ? K8S_MERGE_PATCH : K8S_CREATE, .api_version = "v1",
 	    .namespace = sync->namespace, .resource = "secrets",
 	    .name = exists ? secret->name : NULL },
-	    OBJECT(sync, { "metadata", metadata }, { "stringData", data }));
+	    OBJECT(sync->arena, { "metadata", metadata }, { "stringData", data }));
 
 	if (e != OK)
 		return e;
@@ -161,7 +158,7 @@ upload_key_pair(struct sync *sync, struct secret *secret, const char *dir,
 		e = file_read(arena_printf(sync->arena, "%s/%s", dir, key_name),
 		    PKI_FILE_MAX, &key, &sync->diag);
 	if (e == OK)
-		e = write_secret(sync, secret, OBJECT(sync,
+		e = write_secret(sync, secret, OBJECT(sync->arena,
 		    { "ca.crt", wire_text_c(sync->ca_pem) },
 		    { "tls.crt", value_string(buf_str(&cert)) },
 		    { "tls.key", value_string(buf_str(&key)) }), inputs);
@@ -291,7 +288,7 @@ sync_front_proxy(struct sync *sync)
 	    "data.requestheader-allowed-names"), &limits, &names, NULL) == OK &&
 	    names.tag == VALUE_ARRAY && names.len != 0)
 		name = names.items[0];
-	return write_secret(sync, &secret, OBJECT(sync, { "ca.crt", ca }, { "name", name }), NULL);
+	return write_secret(sync, &secret, OBJECT(sync->arena, { "ca.crt", ca }, { "name", name }), NULL);
 }
 
 static enum err
@@ -304,7 +301,7 @@ sync_api_service(struct sync *sync)
 	return call_api(sync, (struct k8s_request){ .verb = K8S_MERGE_PATCH,
 	    .api_version = "apiregistration.k8s.io/v1", .resource = "apiservices",
 	    .name = sync->options->api_service },
-	    OBJECT(sync, { "spec", OBJECT(sync, { "caBundle", value_string_c(bundle) }) }));
+	    OBJECT(sync->arena, { "spec", OBJECT(sync->arena, { "caBundle", value_string_c(bundle) }) }));
 }
 
 /* -- Command --------------------------------------------------------------- */

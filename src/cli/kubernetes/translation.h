@@ -2,7 +2,7 @@
  * Problems become notes of the reader. The object is imported unless one is an error. */
 #pragma once
 
-#include "cli/kubernetes/object_literal.h"
+#include "api/wire/wire.h"
 #include "cli/kubernetes/source_field.h"
 
 enum { TRANSLATION_REPLICAS_MAX = 100000 }; /* as in storage/state/spec.def */

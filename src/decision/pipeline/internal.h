@@ -2,6 +2,7 @@
  * results are allocated in the object's arena. */
 #pragma once
 
+#include "api/wire/wire.h"
 #include "decision/pipeline/pipeline.h"
 
 /* X(ident, entry, rule, type): the rules that the pipeline evaluates. A rule of
@@ -60,18 +61,6 @@ void breaker_settings_diff(const struct breaker_settings *a, const struct breake
     setting_difference_fn *fn, void *data);
 
 /* Building values */
-
-struct field {
-	const char *name;
-	struct value value; /* An undefined value is omitted. */
-};
-
-/* Builds an object from the defined fields. It borrows their names and values. */
-struct value object_from_fields(struct arena *arena, const struct field *fields,
-    size_t n);
-#define OBJECT(arena, ...) \
-	object_from_fields(arena, (const struct field[]){ __VA_ARGS__ }, \
-	    ARRAY_LEN(((const struct field[]){ __VA_ARGS__ })))
 
 /* Returns `ns` since the epoch as an RFC 3339 string. */
 struct value time_value(struct arena *arena, int64_t ns);

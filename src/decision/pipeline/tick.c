@@ -119,20 +119,6 @@ pipeline_metric_key(struct arena *arena, struct str key, struct str service)
 /* Building values */
 
 struct value
-object_from_fields(struct arena *arena, const struct field *fields, size_t n)
-{
-	struct value_pair *pairs = arena_array(arena, n, sizeof(*pairs));
-	size_t i, k = 0;
-
-	for (i = 0; i < n; i++)
-		if (value_defined(fields[i].value))
-			pairs[k++] = (struct value_pair){
-				value_string_c(fields[i].name), fields[i].value
-			};
-	return value_object_from(pairs, k);
-}
-
-struct value
 time_value(struct arena *arena, int64_t ns)
 {
 	char text[RFC3339_MAX];
