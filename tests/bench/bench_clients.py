@@ -30,7 +30,7 @@ RATE, SECONDS = 15, 20  # Two windows of the budget, at a rate at which its rati
 MIN_ATTEMPTS, MAX_ATTEMPTS = 1.05, 1.15
 MAX_OVERHEAD = 1.5
 RETRIES = {"retries": 3, "retry_budget": 0.1}
-SETTINGS = {"timeout_ms": 2000, "max_concurrency": 50, **RETRIES}
+SETTINGS = {"timeout": "2s", "max_concurrency": 50, **RETRIES}
 
 
 def put_circuit(fleet, agent, name, settings):

@@ -208,13 +208,13 @@ def test_first_call_waits_for_the_state(node, service):
 
 @pytest.mark.parametrize("via", ["http", "function"])
 def test_timeout_ends_a_hanging_call(node, service, via):
-    name = node.circuit(timeout_ms=100)
+    name = node.circuit(timeout="100ms")
     assert node.client.call(name, service.url("hang"), via=via,
                             defaults={"timeout_ms": 3600000}) == ["timeout"]
 
 
 def test_settings_change_while_running(node):
-    name = node.circuit(timeout_ms=100)
+    name = node.circuit(timeout="100ms")
     node.put(name, max_concurrency=7)
     wait_until(lambda: node.client.request("state", circuit=name)["settings"] ==
                {"max_concurrency": 7}, 60, "the new settings arrive")
@@ -254,7 +254,7 @@ RETRY_CASES = {
 @pytest.mark.parametrize("case", RETRY_CASES)
 def test_retry_conditions(node, service, case):
     options, calls = RETRY_CASES[case]
-    name = node.circuit(retries={"max": 2, "backoff_ms": 1, **options}, retry_budget=NO_BUDGET)
+    name = node.circuit(retries={"max": 2, "backoff": "1ms", **options}, retry_budget=NO_BUDGET)
     for fields, responses, result, attempts in calls:
         url = service.url(*responses)
         assert (node.client.call(name, url, **fields), service.attempts(url)) == \
@@ -262,7 +262,7 @@ def test_retry_conditions(node, service, case):
 
 
 def test_attempt_that_times_out_is_retried(node, service):
-    name = node.circuit(retries={"max": 2, "per_try_timeout_ms": 300}, retry_budget=NO_BUDGET)
+    name = node.circuit(retries={"max": 2, "per_try_timeout": "300ms"}, retry_budget=NO_BUDGET)
     wait_until(lambda: node.client.call(name, service.url("hang", 200)) == [200], 60, "a retry")
 
 
@@ -289,7 +289,7 @@ def test_retry_budget_limits_attempts_per_request(node, service):
 
 def test_policy_sees_attempts_and_overload(node, service):
     names = retried, refused, overloaded = [
-        node.circuit(retries={"max": 2, "backoff_ms": 1}, retry_budget=NO_BUDGET)
+        node.circuit(retries={"max": 2, "backoff": "1ms"}, retry_budget=NO_BUDGET)
         for _ in range(3)]
     closed_port = f"http://127.0.0.1:{free_port()}/"
 
@@ -517,7 +517,7 @@ def test_malformed_snapshot_fails_no_call(node, service):
 
 
 def test_stopped_agent_fails_open_and_blocks_nothing(node, service):
-    name, timed = node.circuit("open"), node.circuit(timeout_ms=100)
+    name, timed = node.circuit("open"), node.circuit(timeout="100ms")
     with node.agent_stopped():
         # In shared memory, an operator's override outlives the agent.
         expected = "open" if node.language == "c" else 200

@@ -45,7 +45,7 @@ def test_futures_share_a_permit_and_fall_back_at_the_deadline(example):
 
 def test_spring_rolls_a_write_back_whatever_the_settings(example, dev):
     dev.regent_json("circuit", "put", "eu/shop/circuit/orders", "-",
-                    stdin=json.dumps({"service": "orders", "timeout_ms": 60000}))
+                    stdin=json.dumps({"service": "orders", "timeout": "1m"}))
     agent = dev.agent("java", "eu")
     wait_until(lambda: agent.peek("orders").get("state") == "closed", 60, "the agent has it")
     assert example("SpringExample", "paid", "unpaid", agent=f"http://127.0.0.1:{agent.http}") == \

@@ -13,7 +13,7 @@ from fleet import BUILD, SLOW, SOURCE, wait_until, write
 from harness import policy_metrics
 from peers import python_packages
 
-SETTINGS = {"timeout_ms": 900, "retries": 2, "max_concurrency": 5, "custom": {"pad": "x" * 100}}
+SETTINGS = {"timeout": "900ms", "retries": 2, "max_concurrency": 5, "custom": {"pad": "x" * 100}}
 TARGET = "eu/shop/deployment/web"
 
 

@@ -15,7 +15,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 	"package circuit_breaker\n" \
 	"open if input.metrics.error_rate >= 0.1\n" \
 	"else := false if input.metrics.error_rate\n" \
-	"settings.timeout_ms := input.metrics.p99_latency_ms\n"
+	"settings.timeout := sprintf(\"%vms\", [input.metrics.p99_latency_ms])\n"
 
 static void
 must(bool condition)

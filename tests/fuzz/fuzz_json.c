@@ -21,16 +21,18 @@ check_reparse(struct arena *arena, struct str text, struct value v,
 	assert(strcmp(again.text, diag->text) == 0);
 }
 
-/* Whatever was written, normalized call settings are valid and a fixed point. */
+/* Whatever was written, normalized call settings are valid and survive both forms. */
 static void
 check_call_settings(struct arena *arena, struct value v)
 {
 	struct diag diag = { 0 };
 	struct value normalized = call_settings_merge(arena, v, v, &diag);
-	struct call_settings settings;
+	struct call_settings settings = { 0 };
 
-	MUST(call_settings_parse(normalized, &settings, NULL) == OK);
-	assert(value_eq(normalized, call_settings_value(arena, &settings)));
+	call_settings_read(normalized, &settings);
+	MUST(call_settings_parse(call_settings_value(arena, &settings, CALL_WRITTEN), &settings,
+	    NULL) == OK);
+	assert(value_eq(normalized, call_settings_value(arena, &settings, CALL_NORMALIZED)));
 }
 
 int

@@ -202,15 +202,15 @@ def approve(k8s, plane, path, finding):
 
 
 def test_harmful_edit_is_held_until_it_is_approved(k8s, plane, namespace):
-    path = k8s.create("Circuit", namespace, "pay", service="pay", timeoutMs=2000)
+    path = k8s.create("Circuit", namespace, "pay", service="pay", timeout="2s")
     key = k8s.wait(path)["key"]
-    plane.patch(path, {"spec": {"timeoutMs": 1500}})
+    plane.patch(path, {"spec": {"timeout": "1500ms"}})
     k8s.wait(path)
     plane.patch(path, {"spec": {"retries": {"max": 3}}})
     approve(k8s, plane, path, "retries.max none -> 3")
-    plane.patch(path, {"spec": {"timeoutMs": None}})
-    k8s.wait(path, "Held", text="timeout_ms 1500 -> none")
-    assert k8s.row(key)["spec"]["timeout_ms"] == 1500, "an approval covers only its own edit"
+    plane.patch(path, {"spec": {"timeout": None}})
+    k8s.wait(path, "Held", text="timeout 1500ms -> none")
+    assert k8s.row(key)["spec"]["timeout"] == "1500ms", "an approval covers only its own edit"
     assert k8s.audit("approved: annotation")
     plane.delete(path)
     k8s.wait_pruned(key)

@@ -13,7 +13,7 @@ from fleet import (OK, SLOW, SOURCE, free_port, make_bundle, manual_example,
 
 KEY = "eu/shop/circuit/payments"
 POLICIES = {"circuit_breaker/settings.rego": """package circuit_breaker
-settings := {"timeout_ms": 250, "retries": 0}
+settings := {"timeout": "250ms", "retries": 0}
 """, "envoy.rego": """package envoy.authz
 import input.attributes.request.http
 default allow := false

@@ -152,7 +152,7 @@ def test_client_headers_have_no_effect(proxy):
 
 @except_nginx
 def test_timeout_follows_the_settings(proxy):
-    proxy.configure(timeout_ms=100)
+    proxy.configure(timeout="100ms")
     with concurrent.futures.ThreadPoolExecutor(256) as pool:
         calls = []
         try:
@@ -192,7 +192,7 @@ def test_retries_follow_conditions_and_idempotency(proxy):
     proxy.expect("status=503", 503, 1, body=b"x")
     proxy.expect("status=503", 503, 3, body=b"x", headers={"Idempotency-Key": "k"})
     proxy.configure(retries={"max": 1, "on": ["5xx", "overload"], "non_idempotent": True,
-                             "backoff_ms": 7}, retry_budget=AMPLE_BUDGET)
+                             "backoff": "7ms"}, retry_budget=AMPLE_BUDGET)
     proxy.expect("status=500", 500, 2, body=b"x")
     proxy.expect("status=429&after=11", 429, 1)
     proxy.expect("status=202&after=1", 202, 1)
@@ -215,9 +215,9 @@ def test_retry_budget_limits_attempts(proxy):
 
 @each_proxy
 def test_unenforced_setting_is_logged_once(proxy):
-    setting = "retries.max_backoff_ms" if proxy.name == "envoy" else "retry_budget"
+    setting = "retries.max_backoff" if proxy.name == "envoy" else "retry_budget"
     line = f"proxy={proxy.name} setting={setting}"
-    proxy.configure(retries={"max": 1, "max_backoff_ms": 99})
+    proxy.configure(retries={"max": 1, "max_backoff": "99ms"})
     wait_until(lambda: proxy.request() and line in proxy.agent.log_text(), 60, line)
     proxy.request()
     assert proxy.agent.log_text().count(line) == 1

@@ -10,7 +10,7 @@ from fleet import FAST_ELECTION, HERE, OK, REFUSED, wait_until, write
 
 SEED = 1
 PATHS = ("put", "apply", "bundle", "document")
-CALLS = {"timeout_ms": 2000, "max_concurrency": 100, "retries": {"max": 2, "backoff_ms": 100},
+CALLS = {"timeout": "2s", "max_concurrency": 100, "retries": {"max": 2, "backoff": "100ms"},
          "retry_budget": {"ratio": 0.2, "min_per_second": 1}}
 PAY = {"service": "pay"}
 OPEN = "open := input.metrics.error_rate >= 0.1"
@@ -50,16 +50,16 @@ def changed(edits):
 
 
 def harmless(rng):
-    return {"timeout_ms": rng.randint(300, 1900), "max_concurrency": rng.randint(101, 300),
-            "retries.max": 1, "retries.backoff_ms": rng.randint(101, 200),
+    return {"timeout": f"{rng.randint(300, 1900)}ms", "max_concurrency": rng.randint(101, 300),
+            "retries.max": 1, "retries.backoff": f"{rng.randint(101, 200)}ms",
             "retry_budget.ratio": rng.randint(1, 19) / 100, "custom": {"n": rng.random()}}
 
 
 def harmful(rng):
     return [("retries.max", rng.randint(3, 10)), ("retries.non_idempotent", True),
             ("retries.on", ["5xx"]), ("retry_budget.ratio", rng.randint(3, 10) / 10),
-            ("retry_budget.min_per_second", rng.randint(2, 99)), ("timeout_ms", None),
-            ("max_concurrency", None), ("timeout_ms", rng.randint(1, 9))]
+            ("retry_budget.min_per_second", rng.randint(2, 99)), ("timeout", None),
+            ("max_concurrency", None), ("timeout", f"{rng.randint(1, 9)}ms")]
 
 
 class Path:
@@ -173,11 +173,11 @@ def test_undoing_the_latest_edit_is_not_held(fleet):
                    stdin=PAY | spec)
     assert put(retries=3).code == OK
     for _ in range(2):  # Putting the same spec again is no edit.
-        assert put("--approve", "a mistake", timeout_ms=3).code == OK
+        assert put("--approve", "a mistake", timeout="3ms").code == OK
     assert_held(put(retries=3, labels={"other": "spec"}))
     result = put(retries=3)
     assert result.code == OK, result
-    assert_held(put(timeout_ms=3))  # A rollback has no undo.
+    assert_held(put(timeout="3ms"))  # A rollback has no undo.
 
 
 def test_undo_is_held_if_the_target_has_outgrown_its_max(fleet):
@@ -202,20 +202,20 @@ def test_new_circuit_is_held_only_if_known_calls_exceed_its_limits(fleet):
     def has_latency():
         agent.outcomes({"circuit": "pay", "ok": True, "duration_ms": 40, "count": 50})
         return "p99_latency_ms" in run(fleet, "explain", "circuit", key, "--json").out
-    assert put(timeout_ms=3).code == OK
+    assert put(timeout="3ms").code == OK
     agent = fleet.agent("new", "new", hook=())
     wait_until(has_latency, 60, "the controller has the calls")
     agent.stop()
     delete()
-    assert_held(put(timeout_ms=3), "timeout_ms none -> 3")
-    result = put(timeout_ms=90, retries=3, max_concurrency=1000)
+    assert_held(put(timeout="3ms"), "timeout none -> 3ms")
+    result = put(timeout="90ms", retries=3, max_concurrency=1000)
     assert result.code == OK, result
 
 
 def test_hold_lists_all_settings_and_covers_deleting_a_bundle(fleet, tmp_path):
     def rules(timeout):
         return f"""{OPEN}
-settings := {{"timeout_ms": {timeout} + count(input.labels.n), "retries": 1}}"""
+settings := {{"timeout": sprintf("%dms", [{timeout} + count(input.labels.n)]), "retries": 1}}"""
     keys = [f"own/shop/circuit/{'c' * 40}{i}" for i in range(1, 16)]
     assert push(fleet, tmp_path, "own", rules(2000)).code == OK
     assert run(fleet, "apply", "-f", "-", "--create-region", stdin={"circuits": {

@@ -18,11 +18,12 @@ def push(fleet, region, folder, source):
 
 
 @pytest.mark.parametrize("spec, text", [
-    ({"timeout": 5}, '"timeout_ms"'),
-    ({"timeout_ms": "2s"}, "expected a number"),
+    ({"timeout_ms": 5}, '"timeout"'),
+    ({"timeout": 5}, "as in 5ms"),
+    ({"timeout": "25h"}, "not between 1ms and 1d"),
     ({"max_concurrency": 0}, "not between"),
-    ({"retries": {"backoff_ms": 5}}, "retries.max is required"),
-    ({"retries": {"max": 1, "backoff_ms": 9, "max_backoff_ms": 5}}, "below backoff_ms"),
+    ({"retries": {"backoff": "5ms"}}, "retries.max is required"),
+    ({"retries": {"max": 1, "backoff": "9ms", "max_backoff": "5ms"}}, "below backoff"),
     ({"custom": {"text": "x" * 600}}, "too large")])
 def test_invalid_spec_is_refused(dev, spec, text):
     result = put(dev, "spec", **spec)
@@ -30,12 +31,12 @@ def test_invalid_spec_is_refused(dev, spec, text):
 
 
 @pytest.mark.parametrize("rules, line, text", [
-    ('settings := {"timout_ms": input.metrics.p99_latency_ms * 2}', 4, '"timeout_ms"'),
+    ('settings := {"timout": sprintf("%vms", [input.metrics.p99_latency_ms])}', 4, '"timeout"'),
     ('settings := {"degraded": true} if input.name == "x"', 4, '"custom"'),
     ('settings := {} if input.name == "x"\nelse := {"retry_budget": 10}', 5, "not between"),
     ('settings := {\n"retries": {"max": count(input.name),\n"on": ["5x"]}}', 6, '"5xx"'),
     ('settings.retries.max := -1', 4, "not between"),
-    ('settings := {"timeout_ms": limit}\nlimit := "2s"', 5, "expected a number"),
+    ('settings := {"timeout": limit}\nlimit := 2000', 5, "needs a unit"),
     ('settings := object.union(base, input.labels)\nbase := {"retrys": 1}', 5, '"retries"'),
     ('settings := 3', 4, "expected a map")])
 def test_invalid_constant_is_refused_without_a_circuit(dev, tmp_path, rules, line, text):
@@ -47,16 +48,17 @@ def test_invalid_constant_is_refused_without_a_circuit(dev, tmp_path, rules, lin
 
 def test_value_that_a_condition_discards_is_accepted(dev, tmp_path):
     result = push(dev, "guarded", tmp_path, 'package circuit_breaker\nlimit := 0\n'
-                  'settings := {"timeout_ms": limit} if limit > 0')
+                  'settings := {"timeout": limit} if limit > 0')
     assert result.code == OK, result
 
 
 def test_policy_overrides_spec_and_invalid_result_keeps_last_settings(dev, tmp_path):
     key, agent = "eu/shop/circuit/pay", dev.agent("layers", "eu")
-    policy = HEAD + 'settings := {"retries": 1, "timeout_ms": to_number(input.labels.ms)}'
+    policy = HEAD + \
+        'settings := {"retries": 1, "timeout": sprintf("%vms", [to_number(input.labels.ms)])}'
 
     def set_timeout(ms):
-        assert put(dev, "eu", mode="observe", retries={"max": 3, "backoff_ms": 500},
+        assert put(dev, "eu", mode="observe", retries={"max": 3, "backoff": "500ms"},
                    labels={"ms": ms}).code == OK
 
     def wait_delivered(retries, **more):
@@ -73,14 +75,15 @@ def test_policy_overrides_spec_and_invalid_result_keeps_last_settings(dev, tmp_p
     set_timeout("-5")
     wait_delivered(3)
     write(str(tmp_path), "c.rego", policy)
-    wait_until(lambda: "c.rego:4: timeout_ms: -5" in repr(dev.regent(
+    wait_until(lambda: "c.rego:4: timeout: expected a duration" in repr(dev.regent(
         "bundle", "push", str(tmp_path), "--region", "eu", "--dry-run")), 60, "a finding")
     set_timeout("301.5")
     assert dev.regent("bundle", "push", str(tmp_path), "--region", "eu", "--yes").code == OK
     wait_delivered(1, timeout_ms=302)
+    assert "timeout 302ms" in dev.regent("explain", "circuit", key).out
     dev.regent_json("circuit", "force", key, "closed")
     set_timeout("-7")
-    wait_until(lambda: is_invalid() and all("timeout_ms: -7" in text for text in (
+    wait_until(lambda: is_invalid() and all("-7ms" in text for text in (
         dev.regent("status").out, dev.regent("explain", "circuit", key).out,
         dev.any().log_text())), 60, lambda: dev.regent("status"))
     wait_delivered(1, timeout_ms=302)

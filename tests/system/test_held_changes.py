@@ -132,10 +132,10 @@ def test_tiny_timeout_is_held(fleet, tmp_path):
     region = Region(fleet, tmp_path, "timeout", "desired_replicas := 12")
     assert region.put(2000).code == OK
     write(region.folder, "breaker.rego", "package circuit_breaker\n\nopen := false\n\n"
-          'settings := {"timeout_ms": data.external.sizes.web}\n')
+          'settings := {"timeout": sprintf("%dms", [data.external.sizes.web])}\n')
     assert region.push("desired_replicas := 12").code == OK
     fleet.regent_json("circuit", "put", "timeout/shop/circuit/pay", "-", stdin="service: pay")
-    assert_held(region.put(2), "timeout_ms 2000 -> 2")
+    assert_held(region.put(2), "timeout 2s -> 2ms")
     assert region.put(1500).code == OK
 
 

@@ -319,6 +319,8 @@ SPECS = [("target", {**TARGET, **more}) for more in [
 ]] + [("target", {"min": 1}), ("target", [])] + [("circuit", {**CIRCUIT, **more}) for more in [
     {}, {"scope": "zone"}, {"scope": "planet"}, {"each": "instance"}, {"each": "zone"},
     {"mode": "shadow"}, {"mode": "observe"}, {"service": "a b"}, {"service": ""},
+    {"timeout": "1.5s"}, {"timeout": 5}, {"timeout": "5"},
+    *({"retries": {"max": 1, "backoff": backoff}} for backoff in (0, 5, "5ms")),
     {"min_volume": 0}, {"permits": 10}, {"settings": {"slow_ms": 100}},
     {"settings": {"slow_ms": -1}}, {"settings": {"scale_down_stabilization_s": 1}}, {"min": 1},
 ]] + [("circuit", {})]

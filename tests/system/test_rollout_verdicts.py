@@ -38,7 +38,7 @@ CASES = {
     "one-target": Case(SHADOW, {"scaling": CART % 1}, "failed", "cart"),
     "one-circuit": Case(SHADOW, {"breaker": 'open if input.service == "pay"\n'
                                  "else := input.metrics.error_rate > 0.2"}, "failed", "pay"),
-    "timeout": Case(SHADOW, {"timeout": 2}, "failed", "timeout_ms"),
+    "timeout": Case(SHADOW, {"timeout": 2}, "failed", "timeout 2s -> 2ms"),
     "never-up": Case(SHADOW, {"settings": {"up_select": "disabled"}}, "failed",
                      baseline={"scaling": BY_LOAD}),
     "never-open": Case(SHADOW, {"breaker": "open := false"}, "failed", "stress test"),
@@ -79,7 +79,7 @@ class Region:
         bundle = str(self.folder / "bundle")
         write(bundle, "s.rego", f"package scaling\n{version['scaling']}\n")
         write(bundle, "b.rego", f"package circuit_breaker\n{version['breaker']}\n"
-              f'settings := {{"timeout_ms": {version["timeout"]}}}\n')
+              f'settings := {{"timeout": "{version["timeout"]}ms"}}\n')
         write(bundle, "r.rego",
               f'package regent.release\ndeny contains "too slow" if {version["deny"]}\n')
         write(bundle, "data.json", json.dumps({"regent": {

@@ -221,12 +221,11 @@ concurrency_explains(const struct breakers *breakers, struct str key,
 struct value
 admission_limited_settings(struct arena *arena, const struct admission_result *result)
 {
-	struct call_settings settings;
+	struct call_settings settings = { 0 };
 
 	if (result->limit == 0)
 		return result->settings;
-	if (call_settings_parse(result->settings, &settings, NULL) != OK)
-		settings = (struct call_settings){ 0 };
+	call_settings_read(result->settings, &settings);
 	return value_merge(arena, wire_object(arena, (struct wire_field[]){
 	    { "max_concurrency", value_int(settings.max_concurrency == 0 ? result->limit :
 		MIN(settings.max_concurrency, result->limit)) },

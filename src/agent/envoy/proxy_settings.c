@@ -41,10 +41,10 @@ proxy_circuits_prune(struct envoy *envoy, bool all)
 struct call_settings
 proxy_settings_read(const struct admission_result *admission)
 {
-	struct call_settings settings;
+	struct call_settings settings = { 0 };
 
-	return call_settings_parse(admission->settings, &settings, NULL) == OK ? settings :
-	    (struct call_settings){ 0 };
+	call_settings_read(admission->settings, &settings);
+	return settings;
 }
 
 /* Returns true if Envoy, whose conditions overlap, retries more than the policy lists. */
@@ -72,15 +72,15 @@ proxy_settings_warn(struct envoy *envoy, enum proxy_kind proxy, struct str key,
 		const char *name;
 		bool is_unenforced;
 	} rows[] = {
-		{ "timeout_ms", s->timeout_ms != 0 && !by_headers && proxy != PROXY_HAPROXY },
+		{ "timeout", s->timeout_ms != 0 && !by_headers && proxy != PROXY_HAPROXY },
 		{ "retries", retries && !by_headers },
 		{ "retry_budget", retries && !by_headers },
-		{ "retries.per_try_timeout_ms", s->retries.per_try_timeout_ms != 0 && !by_headers },
+		{ "retries.per_try_timeout", s->retries.per_try_timeout_ms != 0 && !by_headers },
 		{ "retries.on", retries && by_headers && (has_inexact_conditions(s) ||
 		    (proxy == PROXY_ENVOY_AUTHZ && (s->retries.on & RETRY_ON_OVERLOAD) != 0)) },
-		{ "retries.backoff_ms", retries && proxy == PROXY_ENVOY_AUTHZ &&
+		{ "retries.backoff", retries && proxy == PROXY_ENVOY_AUTHZ &&
 		    s->retries.backoff_ms != ENVOY_DEFAULT_BACKOFF_MS },
-		{ "retries.max_backoff_ms", retries && by_headers &&
+		{ "retries.max_backoff", retries && by_headers &&
 		    s->retries.max_backoff_ms != ENVOY_BACKOFF_FACTOR * s->retries.backoff_ms },
 		{ "max_concurrency", s->max_concurrency != 0 &&
 		    (proxy == PROXY_NGINX || proxy == PROXY_ENVOY_AUTHZ) },

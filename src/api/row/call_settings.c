@@ -5,10 +5,11 @@
 #include <stddef.h>
 
 #include "base/typo_suggest.h"
+#include "value/duration.h"
 
 enum {
 	TYPO_DISTANCE_MAX = 3,
-	NAME_SHOWN_MAX = 40,
+	TEXT_SHOWN_MAX = 40,
 	CUSTOM_DEPTH_MAX = 8,
 	NUMBER_SCALE = 1000000, /* Six decimal places bound the length of the JSON. */
 };
@@ -16,13 +17,25 @@ enum {
 const char *const retry_condition_names[] = { "connect_failure", "error", "timeout",
 	"gateway_error", "5xx", "overload", NULL };
 
+/* A field's name in the normalized form and in struct call_settings, by type. */
+#define KEY_DURATION(name) name##_ms
+#define KEY_INTEGER(name) name
+#define KEY_NUMBER(name) name
+#define KEY_FLAG(name) name
+#define KEY_CONDITIONS(name) name
+#define KEY_MAP(name) name
+#define KEY_GROUP(name) name
+#define KEY_TEXT(key) #key
+#define FIELD(group, name, path, help, key, ...) \
+	{ group, name, path, help, KEY_TEXT(key), __VA_ARGS__ },
+
 const struct call_field call_fields[] = {
 #define CALL_SETTING(name, type, min, max, help) \
-	{ "", #name, #name, help, CALL_FIELD_##type, min, max, 0, \
-		offsetof(struct call_settings, name) },
+	FIELD("", #name, #name, help, KEY_##type(name), CALL_FIELD_##type, min, max, 0, \
+	    offsetof(struct call_settings, KEY_##type(name)))
 #define CALL_OPTION(group, name, type, min, max, fallback, help) \
-	{ #group, #name, #group "." #name, help, CALL_FIELD_##type, min, max, fallback, \
-		offsetof(struct call_settings, group.name) },
+	FIELD(#group, #name, #group "." #name, help, KEY_##type(name), CALL_FIELD_##type, min, \
+	    max, fallback, offsetof(struct call_settings, group.KEY_##type(name)))
 #include "api/row/call_settings.def"
 	{ .group = "" },
 };
@@ -36,27 +49,51 @@ is_option(const struct call_field *f)
 	return f->group[0] != '\0';
 }
 
+static const char *
+name_in(const struct call_field *f, enum call_form form)
+{
+	return form == CALL_WRITTEN ? f->name : f->key;
+}
+
+const struct call_field *
+call_field_find(const char *path)
+{
+	for (const struct call_field *f = call_fields; f->name != NULL; f++)
+		if (strcmp(f->path, path) == 0)
+			return f;
+	return NULL;
+}
+
 /* Parsing */
+
+/* Returns the start of a text for an error message, with whole UTF-8 characters. */
+static struct str
+shown(struct str text)
+{
+	size_t len = MIN(text.len, (size_t)TEXT_SHOWN_MAX);
+
+	while (len != 0 && len < text.len && (text.p[len] & 0xc0) == 0x80)
+		len--;
+	return str_from(text.p, len);
+}
 
 /* Returns the field, or NULL after filling `diag`. */
 static const struct call_field *
-find_field(const char *group, struct value key, struct diag *diag)
+find_field(const char *group, struct value key, enum call_form form, struct diag *diag)
 {
 	struct str name = key.tag == VALUE_STRING ? value_str(key) : STR("");
 	const char *near = NULL;
 	unsigned best = TYPO_DISTANCE_MAX + 1;
 
 	for (const struct call_field *f = call_fields; f->name != NULL; f++)
-		if (strcmp(f->group, group) == 0 && str_eq_c(name, f->name))
+		if (strcmp(f->group, group) == 0 && str_eq_c(name, name_in(f, form)))
 			return f;
 	if (key.tag != VALUE_STRING || str_eq_c(name, "true")) {
 		err_set(diag, ERR_INVAL, "the name of a call setting must be a string; "
 		    "in YAML, write \"on\" in quotes");
 		return NULL;
 	}
-	while (name.len > NAME_SHOWN_MAX ||
-	    (name.len != 0 && name.len < key.len && (name.p[name.len] & 0xc0) == 0x80))
-		name.len--;
+	name = shown(name);
 	for (const struct call_field *f = call_fields; f->name != NULL; f++) {
 		unsigned distance = str_distance(name, str_from_c(f->name));
 
@@ -106,6 +143,28 @@ set_number(struct call_settings *s, const struct call_field *f, struct value v,
 		    f->path, exact, f->min, f->max);
 	store_scalar(s, f, number);
 	return OK;
+}
+
+static enum err
+set_duration(struct call_settings *s, const struct call_field *f, struct value v,
+    struct diag *diag)
+{
+	char rounded[DURATION_TEXT_MAX];
+	int64_t ns, ms;
+	enum err e;
+
+	/* A policy may have computed the text, so it can have a fraction, and errors show it. */
+	if (v.tag == VALUE_STRING) {
+		if (duration_read(v, f->path, 1, 0, INT64_MAX, &ns, NULL) != OK)
+			return err_set(diag, ERR_INVAL, "%s: expected a duration such as 500ms or "
+			    "2s, got \"" STR_FMT "\"", f->path, STR_ARG(shown(value_str(v))));
+		v = value_string_c(duration_format((ns + NS_PER_MS / 2) / NS_PER_MS * NS_PER_MS,
+		    rounded));
+	}
+	e = duration_read(v, f->path, NS_PER_MS, (int64_t)f->min, (int64_t)f->max, &ms, diag);
+	if (e == OK)
+		store_scalar(s, f, (double)ms);
+	return e;
 }
 
 static enum err
@@ -168,11 +227,17 @@ enable_group(struct call_settings *s, const struct call_field *group)
 }
 
 static enum err set_fields(struct call_settings *s, const char *group, struct value map,
-    struct diag *diag);
+    enum call_form form, struct diag *diag);
+
+static bool
+has_option(struct value group, const char *path, enum call_form form)
+{
+	return value_object_find(group, name_in(call_field_find(path), form)) != NULL;
+}
 
 static enum err
 set_group(struct call_settings *s, const struct call_field *group, struct value v,
-    struct diag *diag)
+    enum call_form form, struct diag *diag)
 {
 	const struct call_field *first = group + 1;
 	enum err e;
@@ -182,30 +247,33 @@ set_group(struct call_settings *s, const struct call_field *group, struct value 
 		return set_number(s, first, v, diag);
 	if (v.tag != VALUE_OBJECT)
 		return wrong_type(group, "a number or a map", v, diag);
-	e = set_fields(s, group->name, v, diag);
+	e = set_fields(s, group->name, v, form, diag);
 	if (e != OK)
 		return e;
-	if (first->fallback < 0 && value_object_find(v, first->name) == NULL)
+	if (first->fallback < 0 && !has_option(v, first->path, form))
 		return err_set(diag, ERR_INVAL, "%s is required", first->path);
 	if (s->retries.backoff_ms <= s->retries.max_backoff_ms)
 		return OK;
 	/* The bound that was written overrides the one that was inherited. */
-	if (value_object_find(v, "max_backoff_ms") == NULL)
+	if (!has_option(v, "retries.max_backoff", form))
 		s->retries.max_backoff_ms = s->retries.backoff_ms;
-	else if (value_object_find(v, "backoff_ms") == NULL)
+	else if (!has_option(v, "retries.backoff", form))
 		s->retries.backoff_ms = s->retries.max_backoff_ms;
 	else
-		return err_set(diag, ERR_INVAL, "retries.max_backoff_ms is below backoff_ms");
+		return err_set(diag, ERR_INVAL, "retries.max_backoff is below backoff");
 	return OK;
 }
 
 static enum err
 set_field(struct call_settings *s, const struct call_field *f, struct value v,
-    struct diag *diag)
+    enum call_form form, struct diag *diag)
 {
 	switch (f->type) {
 	case CALL_FIELD_GROUP:
-		return set_group(s, f, v, diag);
+		return set_group(s, f, v, form, diag);
+	case CALL_FIELD_DURATION:
+		return form == CALL_WRITTEN ? set_duration(s, f, v, diag) :
+		    set_number(s, f, v, diag);
 	case CALL_FIELD_CONDITIONS:
 		return set_conditions(s, f, v, diag);
 	case CALL_FIELD_MAP:
@@ -222,15 +290,16 @@ set_field(struct call_settings *s, const struct call_field *f, struct value v,
 
 /* Sets each valid field of `map`, and returns the first error. */
 static enum err
-set_fields(struct call_settings *s, const char *group, struct value map, struct diag *diag)
+set_fields(struct call_settings *s, const char *group, struct value map, enum call_form form,
+    struct diag *diag)
 {
 	enum err e = OK;
 
 	for (uint32_t i = 0; map.tag == VALUE_OBJECT && i < map.len; i++) {
-		const struct call_field *f = find_field(group, map.pairs[i].key, diag);
+		const struct call_field *f = find_field(group, map.pairs[i].key, form, diag);
 		struct call_settings next = *s;
 
-		if (f != NULL && set_field(&next, f, map.pairs[i].val, diag) == OK) {
+		if (f != NULL && set_field(&next, f, map.pairs[i].val, form, diag) == OK) {
 			*s = next;
 		} else {
 			e = ERR_INVAL;
@@ -245,14 +314,14 @@ static void
 add_default_budget(struct call_settings *s)
 {
 	if (s->retries.is_set)
-		enable_group(s, find_field("", value_string_c("retry_budget"), NULL));
+		enable_group(s, call_field_find("retry_budget"));
 }
 
 enum err
 call_settings_parse(struct value v, struct call_settings *ret, struct diag *diag)
 {
 	struct call_settings s = { 0 };
-	enum err e = set_fields(&s, "", v, diag);
+	enum err e = set_fields(&s, "", v, CALL_WRITTEN, diag);
 
 	if (value_defined(v) && v.tag != VALUE_OBJECT)
 		return err_set(diag, ERR_INVAL, "expected a map of call settings, got %s",
@@ -263,21 +332,28 @@ call_settings_parse(struct value v, struct call_settings *ret, struct diag *diag
 	return e;
 }
 
+void
+call_settings_read(struct value normalized, struct call_settings *settings)
+{
+	IGNORE_RESULT(set_fields(settings, "", normalized, CALL_NORMALIZED, NULL));
+	add_default_budget(settings);
+}
+
 enum err
 call_settings_check_field(const char *group, struct value name, struct value v,
     const struct call_field **ret_field, struct diag *diag)
 {
-	const struct call_field *f = find_field(group, name, diag);
+	const struct call_field *f = find_field(group, name, CALL_WRITTEN, diag);
 	struct call_settings scratch = { 0 };
 
-	if (f == NULL || (value_defined(v) && set_field(&scratch, f, v, diag) != OK))
+	if (f == NULL || (value_defined(v) && set_field(&scratch, f, v, CALL_WRITTEN, diag) != OK))
 		return ERR_INVAL;
 	if (ret_field != NULL)
 		*ret_field = f;
 	return OK;
 }
 
-/* Normalized form */
+/* Encoding */
 
 static struct value
 conditions_value(struct arena *arena, uint32_t bits)
@@ -293,7 +369,8 @@ conditions_value(struct arena *arena, uint32_t bits)
 }
 
 static struct value
-group_value(struct arena *arena, const struct call_settings *s, const char *group)
+group_value(struct arena *arena, const struct call_settings *s, const char *group,
+    enum call_form form)
 {
 	struct value_pair *pairs = arena_array(arena, ARRAY_LEN(call_fields), sizeof(*pairs));
 	size_t n = 0;
@@ -305,8 +382,11 @@ group_value(struct arena *arena, const struct call_settings *s, const char *grou
 			continue;
 		switch (f->type) {
 		case CALL_FIELD_INTEGER:
+		case CALL_FIELD_DURATION:
 			if (is_option(f) || MEMBER(uint32_t, s, f) != 0)
-				v = value_int(MEMBER(uint32_t, s, f));
+				v = f->type == CALL_FIELD_DURATION && form == CALL_WRITTEN ?
+				    duration_value(arena, MEMBER(uint32_t, s, f) * NS_PER_MS) :
+				    value_int(MEMBER(uint32_t, s, f));
 			break;
 		case CALL_FIELD_NUMBER:
 			v = value_number_from_double(arena, MEMBER(double, s, f));
@@ -322,19 +402,20 @@ group_value(struct arena *arena, const struct call_settings *s, const char *grou
 			break;
 		case CALL_FIELD_GROUP:
 			if (MEMBER(bool, s, f))
-				v = group_value(arena, s, f->name);
+				v = group_value(arena, s, f->name, form);
 			break;
 		}
 		if (value_defined(v))
-			pairs[n++] = (struct value_pair){ value_string_c(f->name), v };
+			pairs[n++] = (struct value_pair){ value_string_c(name_in(f, form)), v };
 	}
 	return n == 0 ? VALUE_UNDEF : value_object_from(pairs, n);
 }
 
 struct value
-call_settings_value(struct arena *arena, const struct call_settings *settings)
+call_settings_value(struct arena *arena, const struct call_settings *settings,
+    enum call_form form)
 {
-	return group_value(arena, settings, "");
+	return group_value(arena, settings, "", form);
 }
 
 /* Layers */
@@ -370,9 +451,9 @@ call_settings_merge(struct arena *arena, struct value spec, struct value from_po
 	}
 	if (n == 0 && !value_defined(from_policy))
 		return VALUE_UNDEF;
-	if (set_fields(&s, "", value_object_from(pairs, n), diag) != OK)
+	if (set_fields(&s, "", value_object_from(pairs, n), CALL_WRITTEN, diag) != OK)
 		diag = NULL;
-	IGNORE_RESULT(set_fields(&s, "", from_policy, diag));
+	IGNORE_RESULT(set_fields(&s, "", from_policy, CALL_WRITTEN, diag));
 	add_default_budget(&s);
-	return call_settings_value(arena, &s);
+	return call_settings_value(arena, &s, CALL_NORMALIZED);
 }

@@ -3,7 +3,9 @@
  *
  * A circuit's row stores two layers as they were written: top-level fields of the spec,
  * and the result of the policy's `settings` rule, which wins per field. Agents merge
- * them and deliver the normalized form. All functions are thread-safe. */
+ * them and deliver the normalized form, which has all defaults, and in which a duration
+ * is a number of milliseconds: `timeout: 2s` becomes `timeout_ms: 2000`.
+ * All functions are thread-safe. */
 #pragma once
 
 #include "api/row/row.h"
@@ -46,6 +48,7 @@ struct call_settings {
 
 enum call_field_type {
 	CALL_FIELD_INTEGER, /* Fractions are rounded. */
+	CALL_FIELD_DURATION, /* Rounded to milliseconds. */
 	CALL_FIELD_NUMBER,
 	CALL_FIELD_FLAG,
 	CALL_FIELD_CONDITIONS,
@@ -57,6 +60,7 @@ enum call_field_type {
 struct call_field {
 	const char *group; /* "" at the top level. */
 	const char *name, *path, *description;
+	const char *key; /* The name in the normalized form. */
 	enum call_field_type type;
 	double min, max, fallback;
 	size_t offset; /* In struct call_settings. */
@@ -64,18 +68,28 @@ struct call_field {
 /* Each group is followed by its options. The last entry has a NULL name. */
 extern const struct call_field call_fields[];
 
-/* Parses settings in written or normalized form; undefined turns everything off.
+enum call_form { CALL_WRITTEN, CALL_NORMALIZED };
+
+/* Parses written settings; undefined turns everything off.
  * Returns ERR_INVAL with the name of the field and a hint. `diag` may be NULL. */
 MUST_CHECK enum err call_settings_parse(struct value v, struct call_settings *ret,
     struct diag *diag);
 
-/* Validates one field of `group`, or of the top level if that is "". If `v` is
+/* Applies normalized settings on top of `settings`, which then borrows from them. Skips
+ * those that only another version of Regent knows. */
+void call_settings_read(struct value normalized, struct call_settings *settings);
+
+/* Returns the field with this path, such as "retries.max", or NULL. */
+const struct call_field *call_field_find(const char *path);
+
+/* Validates one written field of `group`, or of the top level if that is "". If `v` is
  * undefined, validates only the name. Sets *ret_field unless `ret_field` is NULL. */
 MUST_CHECK enum err call_settings_check_field(const char *group, struct value name,
     struct value v, const struct call_field **ret_field, struct diag *diag);
 
-/* Returns the normalized form in `arena`, or undefined if everything is off. */
-struct value call_settings_value(struct arena *arena, const struct call_settings *settings);
+/* Returns the settings with all defaults in `arena`, or undefined if everything is off. */
+struct value call_settings_value(struct arena *arena, const struct call_settings *settings,
+    enum call_form form);
 
 /* Returns true if a circuit's spec contains a call setting. */
 bool call_settings_in_spec(struct value spec);

@@ -612,15 +612,18 @@ void
 explain_call_settings(const struct row_circuit *circuit, struct buf *out)
 {
 	struct arena *arena = arena_new();
-	struct value settings = call_settings_merge(arena, circuit->spec.raw,
-	    circuit->settings, NULL);
+	struct call_settings merged = { 0 };
 	struct row_status status;
+	struct value settings;
 
+	call_settings_read(call_settings_merge(arena, circuit->spec.raw, circuit->settings, NULL),
+	    &merged);
+	settings = call_settings_value(arena, &merged, CALL_WRITTEN);
 	row_status_read(circuit->status, &status);
 	for (uint32_t i = 0; settings.tag == VALUE_OBJECT && i < settings.len; i++) {
 		show_text(settings.pairs[i].key, out);
 		buf_add_byte(out, ' ');
-		value_to_json(settings.pairs[i].val, JSON_COMPACT, out);
+		show_text(settings.pairs[i].val, out);
 		buf_add_c(out, i + 1 < settings.len ? ", " : "\n");
 	}
 	if (status.settings_error.len != 0) {

@@ -6,6 +6,7 @@
 #include "cli/manual/topics.h"
 #include "api/row/call_settings.h"
 #include "api/row/metric_entry.h"
+#include "value/duration.h"
 
 /* The pattern must match NAME_ID in base/name_kinds.def. */
 #define NAME_PATTERN "\"pattern\": \"^[-A-Za-z0-9_.]{1,63}$\""
@@ -196,6 +197,21 @@ add_metric_items(struct buf *out)
 
 /* Call settings */
 
+/* A schema cannot state the range of a duration, so its description does. */
+static void
+add_call_duration(const struct call_field *f, struct buf *out)
+{
+	buf_printf(out, "\"%s\": {\"description\": \"%s; a duration of at most %s\", "
+	    "\"pattern\": \"" DURATION_PATTERN "\", \"type\": ", f->name, f->description,
+	    DURATION_TEXT((int64_t)f->max * NS_PER_MS));
+	buf_add_c(out, f->min > 0 ? "\"string\"" :
+	    "[\"string\", \"integer\"], \"anyOf\": [{\"type\": \"string\"}, {\"const\": 0}]");
+	if (f->group[0] != '\0')
+		buf_printf(out, ", \"default\": \"%s\"",
+		    DURATION_TEXT((int64_t)f->fallback * NS_PER_MS));
+	buf_add_c(out, "}");
+}
+
 static void
 add_call_field(const struct call_field *f, struct buf *out)
 {
@@ -209,6 +225,10 @@ add_call_field(const struct call_field *f, struct buf *out)
 	};
 	const struct call_field *number = f->type == CALL_FIELD_GROUP ? f + 1 : f;
 
+	if (f->type == CALL_FIELD_DURATION) {
+		add_call_duration(f, out);
+		return;
+	}
 	buf_printf(out, "\"%s\": {\"description\": \"%s\", \"type\": %s", f->name,
 	    f->description, call_types[f->type]);
 	if (number->type == CALL_FIELD_INTEGER || number->type == CALL_FIELD_NUMBER)
@@ -251,9 +271,7 @@ add_field(struct arena *arena, const struct field *field, bool with_settings,
 	bool circuit = strcmp(field->kind, "CIRCUIT") == 0;
 
 	if (field->type == CALL) {
-		for (const struct call_field *f = call_fields; f->name != NULL; f++)
-			if (strcmp(f->path, field->name) == 0)
-				add_call_field(f, out);
+		add_call_field(call_field_find(field->name), out);
 		return;
 	}
 	buf_printf(out, "\"%s\": {\"description\": ", field->name);

@@ -123,9 +123,9 @@ compare_call_limits(struct difference *d, const struct call_settings *a,
 		double (*lost_share)(const struct window_stats *, double);
 	} limits[] = {
 		{ "max_concurrency", a->max_concurrency, b->max_concurrency, 0, overflow_share },
-		{ "retries.per_try_timeout_ms", a->retries.per_try_timeout_ms,
+		{ "retries.per_try_timeout", a->retries.per_try_timeout_ms,
 		    b->retries.per_try_timeout_ms, NOMINAL_TIMEOUT_MS, timed_out_share },
-		{ "timeout_ms", a->timeout_ms, b->timeout_ms, NOMINAL_TIMEOUT_MS, timed_out_share },
+		{ "timeout", a->timeout_ms, b->timeout_ms, NOMINAL_TIMEOUT_MS, timed_out_share },
 	};
 
 	for (size_t i = 0; i < ARRAY_LEN(limits); i++) {
@@ -149,14 +149,14 @@ static void
 compare_call_settings(struct difference *d, const struct pipeline_circuit_preview *baseline,
     const struct pipeline_circuit_preview *candidate, bool assume_traffic)
 {
-	struct call_settings a, b;
+	struct call_settings a = { 0 }, b = { 0 };
 
 	if (value_eq(baseline->call_settings, candidate->call_settings))
 		return;
 	for (const struct call_field *field = call_fields; field->name != NULL; field++) {
 		struct value before = call_field_value(baseline->call_settings, field);
 		struct value after = call_field_value(candidate->call_settings, field);
-		bool integer = field->type == CALL_FIELD_INTEGER;
+		bool integer = field->type == CALL_FIELD_INTEGER || field->type == CALL_FIELD_DURATION;
 
 		if (field->type == CALL_FIELD_GROUP || value_eq(before, after))
 			continue;
@@ -165,9 +165,9 @@ compare_call_settings(struct difference *d, const struct pipeline_circuit_previe
 		    integer && after.tag == VALUE_INT ? after.i : 0);
 		break;
 	}
-	if (call_settings_parse(baseline->call_settings, &a, NULL) == OK &&
-	    call_settings_parse(candidate->call_settings, &b, NULL) == OK)
-		compare_call_limits(d, &a, &b, &baseline->stats, assume_traffic);
+	call_settings_read(baseline->call_settings, &a);
+	call_settings_read(candidate->call_settings, &b);
+	compare_call_limits(d, &a, &b, &baseline->stats, assume_traffic);
 }
 
 void
@@ -297,9 +297,14 @@ add_setting_value(const struct difference *d, enum difference_kind kind, int sid
 	int64_t value = d->by_kind[kind].values[side];
 	size_t n;
 	const struct setting_info *table = setting_table(&n);
-	const char *word = kind == DIFFERENCE_CALL_SETTING && value == 0 ? "none" : NULL;
+	const char *word = NULL;
 
-	for (size_t i = 0; kind == DIFFERENCE_SETTING && i < n; i++)
+	if (kind == DIFFERENCE_CALL_SETTING) {
+		setting_changes_add_call_value(call_field_find(d->by_kind[kind].what),
+		    value == 0 ? VALUE_UNDEF : value_int(value), out);
+		return;
+	}
+	for (size_t i = 0; i < n; i++)
 		if (table[i].kind == d->kind && strcmp(table[i].name, d->by_kind[kind].what) == 0)
 			word = table[i].choices;
 	if (word == NULL) {

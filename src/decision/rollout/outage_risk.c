@@ -20,11 +20,11 @@ static const struct risk {
 	enum { MORE, LOOSER, SHORTER, ENABLED, NEW_ITEM } harm;
 	double harmless; /* A limit may always grow to this. */
 } risks[] = {
-	{ "timeout_ms", LOOSER, SLOW_CALL_MS },
+	{ "timeout", LOOSER, SLOW_CALL_MS },
 	{ "retries.max", MORE },
-	{ "retries.backoff_ms", SHORTER },
-	{ "retries.max_backoff_ms", SHORTER },
-	{ "retries.per_try_timeout_ms", LOOSER, SLOW_CALL_MS },
+	{ "retries.backoff", SHORTER },
+	{ "retries.max_backoff", SHORTER },
+	{ "retries.per_try_timeout", LOOSER, SLOW_CALL_MS },
 	{ "retries.on", NEW_ITEM },
 	{ "retries.non_idempotent", ENABLED },
 	{ "retry_budget.ratio", MORE },

@@ -3,6 +3,7 @@
 
 #include "api/wire/wire.h"
 #include "decision/pipeline/internal.h"
+#include "value/duration.h"
 
 static void
 add_name(const char *name, struct buf *list)
@@ -16,16 +17,18 @@ struct value
 call_field_value(struct value settings, const struct call_field *field)
 {
 	return value_get(field->group[0] == '\0' ? settings :
-	    value_get(settings, value_string_c(field->group)), value_string_c(field->name));
+	    value_get(settings, value_string_c(field->group)), value_string_c(field->key));
 }
 
-static void
-add_value(struct value v, struct buf *list)
+void
+setting_changes_add_call_value(const struct call_field *field, struct value v, struct buf *out)
 {
-	if (value_defined(v))
-		value_to_json(v, JSON_COMPACT, list);
+	if (!value_defined(v))
+		buf_add_c(out, "none");
+	else if (field->type == CALL_FIELD_DURATION)
+		buf_add_c(out, DURATION_TEXT(v.i * NS_PER_MS));
 	else
-		buf_add_c(list, "none");
+		value_to_json(v, JSON_COMPACT, out);
 }
 
 void
@@ -41,9 +44,9 @@ setting_changes_add_call_field(const struct call_field *field, struct value befo
 		buf_add_c(list, "changes");
 		return;
 	}
-	add_value(before, list);
+	setting_changes_add_call_value(field, before, list);
 	buf_add_c(list, " -> ");
-	add_value(after, list);
+	setting_changes_add_call_value(field, after, list);
 }
 
 /* Guard and breaker settings */

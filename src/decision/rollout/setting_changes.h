@@ -15,11 +15,15 @@ struct object_version {
 /* Returns the value of `field` in normalized call settings, or undefined. */
 struct value call_field_value(struct value settings, const struct call_field *field);
 
+/* Appends such a value as a person writes it, or "none" if it is undefined. */
+void setting_changes_add_call_value(const struct call_field *field, struct value v,
+    struct buf *out);
+
 /* Appends "NAME BEFORE -> AFTER" to a comma-separated list, if the field differs between two
  * normalized call settings. */
 void setting_changes_add_call_field(const struct call_field *field, struct value before,
     struct value after, struct buf *list);
 
-/* Returns all changes, such as "timeout_ms 2000 -> 500, jitter 10 -> 20", in `arena`, or "". */
+/* Returns all changes, such as "timeout 2s -> 500ms, jitter 10 -> 20", in `arena`, or "". */
 const char *setting_changes(enum row_object kind, struct str key,
     const struct object_version *before, const struct object_version *after, struct arena *arena);

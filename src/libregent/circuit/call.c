@@ -165,13 +165,13 @@ static void
 settings_parse(const char *json, struct client_calls *calls)
 {
 	struct arena *arena = arena_new();
-	/* This supplies the options and the budget for the code's default retries. */
-	struct value base = value_nest(arena, STR("retries"), value_int(0)), v = VALUE_UNDEF;
-	struct call_settings s;
+	struct value v = VALUE_UNDEF;
+	struct call_settings s = { 0 };
 
-	/* Merging skips the settings that only a newer agent knows. */
-	if ((json[0] == '\0' || value_from_json(arena, str_from_c(json), NULL, &v, NULL) == OK) &&
-	    call_settings_parse(call_settings_merge(arena, base, v, NULL), &s, NULL) == OK) {
+	/* This supplies the options and the budget for the code's default retries. */
+	call_settings_read(value_nest(arena, STR("retries"), value_int(0)), &s);
+	if (json[0] == '\0' || value_from_json(arena, str_from_c(json), NULL, &v, NULL) == OK) {
+		call_settings_read(v, &s);
 		calls->has_retries = v.tag == VALUE_OBJECT &&
 		    value_object_get_c(v, "retries") != NULL;
 		calls->settings = (struct regent_call_settings){ .timeout_ms = s.timeout_ms,

@@ -5,6 +5,7 @@
 
 #include <math.h>
 
+#include "api/row/call_settings.h"
 #include "api/wire/wire.h"
 
 enum {
@@ -228,6 +229,7 @@ serve_circuit(struct fleet *f, struct fleet_object *o, double rate, struct respo
 {
 	uint64_t calls[FLEET_AGENTS], admitted[FLEET_AGENTS];
 	double capacity = o->conditions.capacity * o->rate, all = 0, sent = 0;
+	struct call_settings limits;
 	struct row_circuit row;
 
 	row_circuit_read(o->driver.row, &row);
@@ -239,8 +241,8 @@ serve_circuit(struct fleet *f, struct fleet_object *o, double rate, struct respo
 		admitted[i] = admit(o, &row, i, calls[i], f->now_s * NS_PER_S);
 		sent += (double)admitted[i];
 	}
-	if (fleet_number(row.settings, "timeout_ms") > 0)
-		r.timeout_ms = fleet_number(row.settings, "timeout_ms");
+	if (call_settings_parse(row.settings, &limits, NULL) == OK && limits.timeout_ms != 0)
+		r.timeout_ms = limits.timeout_ms;
 	if (o->settings.slow_ms != 0)
 		r.slow_ms = (double)o->settings.slow_ms;
 	/* Congestion collapse: beyond its capacity, a dependency completes ever fewer calls. */

@@ -11,7 +11,7 @@ NOISE = {"normal": 0.03, "noisy": 0.12}
 
 CALL_SETTINGS = """package circuit_breaker
 
-settings := {"timeout_ms": data.timeouts[input.service]}
+settings := {"timeout": sprintf("%vms", [data.timeouts[input.service]])}
 """
 
 

@@ -846,11 +846,10 @@ spec:
                 type: string
                 description: 'adaptive rejects calls only as far as that helps; threshold opens, waits, probes and closes'
                 enum: [adaptive, threshold]
-              timeoutMs:
-                type: number
-                description: 'timeout of a whole call in ms, including retries and backoff'
-                maximum: 86400000
-                minimum: 1
+              timeout:
+                type: string
+                description: 'timeout of a whole call, including retries and backoff; a duration of at most 1d'
+                pattern: '^(0|([0-9]*[.]?[0-9]+(ns|us|ms|s|m|h|d))+)$'
               windowS:
                 type: integer
                 description: length of the metric window in seconds

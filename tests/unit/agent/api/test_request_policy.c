@@ -49,7 +49,7 @@ build_rows(struct test_case *test, const char *sha256, const char *circuit)
 }
 
 static const char *const open_row = ROW("open", "auto", ",\"frozen\":{"
-    "\"metrics\":{\"error_rate\":0.5}},\"settings\":{\"timeout_ms\":80}");
+    "\"metrics\":{\"error_rate\":0.5}},\"settings\":{\"timeout\":\"80ms\"}");
 
 static void
 begin(struct test_case *test, const char *policy, const char *circuit)

@@ -490,10 +490,9 @@ limit_only_tightens_the_settings(void **state)
 		const struct admission_result result = { .limit = limit,
 			.settings = fixture_json(&fixture,
 			    "{\"max_concurrency\":5,\"retries\":2,\"timeout_ms\":250}") };
-		struct call_settings settings;
+		struct call_settings settings = { 0 };
 
-		assert_int_equal(call_settings_parse(admission_limited_settings(fixture.arena,
-		    &result), &settings, NULL), OK);
+		call_settings_read(admission_limited_settings(fixture.arena, &result), &settings);
 		assert_int_equal(settings.max_concurrency, MIN(limit, 5U));
 		assert_int_equal(settings.retries.max, 0);
 		assert_int_equal(settings.timeout_ms, 250);

@@ -121,7 +121,7 @@ table_mirrors_admission_results(void **state)
 	begin(&app);
 	assert_int_equal(check(&app).state, REGENT_CIRCUIT_CLOSED);
 	put(&app, 3, arena_printf(app.fixture.arena, "\"state\":\"open\","
-	    "\"open_until\":%lld,\"settings\":{\"timeout_ms\":250}",
+	    "\"open_until\":%lld,\"settings\":{\"timeout\":\"250ms\"}",
 	    (long long)(clock_wall_ns() + 100 * NS_PER_S)));
 	answer = check(&app);
 	assert_false(answer.allow);

@@ -78,7 +78,7 @@ closed_circuit_allows_with_settings(void **state)
 	UNUSED(state);
 	begin(&fixture);
 	fixture_set_state(&fixture, 2, "[" ROW("payments", "\"state\":\"closed\","
-	    "\"settings\":{\"timeout_ms\":250,\"retries\":0,\"x\":1}") "]");
+	    "\"settings\":{\"timeout\":\"250ms\",\"retries\":0,\"x\":1}") "]");
 	ruling = check(&fixture, "payments", "", "/");
 	assert_false(ruling.denied);
 	assert_int_equal(ruling.lists[OPA_HEADERS].n, 2);

@@ -1,6 +1,8 @@
 /* Tests of circuit evaluation with real policies, at one tick per second. */
 #include "circuit_fixture.h"
 
+#include "api/row/call_settings.h"
+
 /* Closed */
 
 static void
@@ -70,9 +72,10 @@ failures_open_and_record_the_input(void **state)
 static int64_t
 timeout_of(struct fixture *w)
 {
-	struct value v = fixture_get(fixture_get(w->row, "settings"), "timeout_ms");
+	struct call_settings settings;
 
-	return v.tag == VALUE_INT ? v.i : 0;
+	assert_int_equal(call_settings_parse(fixture_get(w->row, "settings"), &settings, NULL), OK);
+	return settings.timeout_ms;
 }
 
 /* Client settings can depend on documents and time, so they change without a
@@ -84,9 +87,9 @@ client_settings_update_while_closed(void **state)
 	int i, rows = 0;
 
 	UNUSED(state);
-	circuit_fixture(&w, BY_ERRORS "settings := {\"timeout_ms\": 900} if "
+	circuit_fixture(&w, BY_ERRORS "settings := {\"timeout\": \"900ms\"} if "
 	    "input.metrics.request_rate > 15\n"
-	    "settings := {\"timeout_ms\": 100} if "
+	    "settings := {\"timeout\": \"100ms\"} if "
 	    "input.metrics.request_rate < 5\n", ROW);
 	for (i = 0; i < 60; i++) {
 		second(&w, 3, 10, 0);

@@ -447,13 +447,13 @@ settings_of_a_quiet_circuit_follow_the_time(void **state)
 	struct fixture w;
 
 	UNUSED(state);
-	circuit_fixture(&w, BY_ERRORS "settings := {\"timeout_ms\": 700} if "
-	    "time.now_ns() > 1700000100000000000\nelse := {\"timeout_ms\": 500}", ROW);
+	circuit_fixture(&w, BY_ERRORS "settings := {\"timeout\": \"700ms\"} if "
+	    "time.now_ns() > 1700000100000000000\nelse := {\"timeout\": \"500ms\"}", ROW);
 	assert_in_range(count_evaluations(&w, 100), 10, 12);
-	assert_int_equal(fixture_int(fixture_get(w.row, "settings"), "timeout_ms"), 500);
+	assert_string_equal(fixture_text(&w, fixture_get(w.row, "settings"), "timeout"), "500ms");
 	w.tick.period_ns = 5 * NS_PER_S; /* Four of five ticks are missed. */
 	count_evaluations(&w, 3);
-	assert_int_equal(fixture_int(fixture_get(w.row, "settings"), "timeout_ms"), 700);
+	assert_string_equal(fixture_text(&w, fixture_get(w.row, "settings"), "timeout"), "700ms");
 	fixture_fini(&w);
 }
 

@@ -11,7 +11,7 @@
 #define ERRORS(rate) BREAKER "open if input.metrics.error_rate > " #rate "\n"
 #define SLOWER(ms) BREAKER "open if input.metrics.p99_latency_ms > " #ms "\n"
 #define CALLS(settings) ERRORS(0.1) "settings := {" settings "}"
-#define TIMEOUT(ms) CALLS("\"timeout_ms\": " #ms)
+#define TIMEOUT(ms) CALLS("\"timeout\": \"" #ms "ms\"")
 #define AT "(time.now_ns() / 1e10 - 170000000)" /* The number of the tick. */
 #define STEP_DOWN(ms) WANTS "input.current_replicas - 1 if input.metrics.p99_latency_ms < " #ms \
 	"\nelse := input.current_replicas"
@@ -180,9 +180,9 @@ harm_to_one_circuit_fails(void **state)
 		    .rate = 300 },
 		{ ERRORS(0.1), "package circuit_breaker\nadmit := 0.7", "0% -> 30%", .ticks = 3 },
 		{ ERRORS(0.1), ERRORS(1), "would stay closed", .errors = 0.6 },
-		{ TIMEOUT(2000), TIMEOUT(2), "timeout_ms 2000 -> 2 would fail 100%", .ticks = 3 },
-		{ ERRORS(0.1), CALLS("\"retries\": {\"max\": 1, \"per_try_timeout_ms\": 20}"),
-		    "per_try_timeout_ms none -> 20", .ticks = 3 },
+		{ TIMEOUT(2000), TIMEOUT(2), "timeout 2s -> 2ms would fail 100%", .ticks = 3 },
+		{ ERRORS(0.1), CALLS("\"retries\": {\"max\": 1, \"per_try_timeout\": \"20ms\"}"),
+		    "per_try_timeout none -> 20ms", .ticks = 3 },
 		{ ERRORS(0.1), CALLS("\"max_concurrency\": 2"), "max_concurrency", .ticks = 3 },
 		{ TIMEOUT(2000), TIMEOUT("x"), "invalid settings", .ticks = 3 },
 	};
@@ -213,7 +213,7 @@ harmless_changes_pass_and_are_listed(void **state)
 		{ ERRORS(0.45), ERRORS(0.55), "would stay closed", .errors = 0.5 },
 		{ ERRORS(0.4), ERRORS(0.55), "would stay closed", .errors = 1 },
 		{ SLOWER(1000), SLOWER(800), "would open", .latency_ms = 900 },
-		{ TIMEOUT(2000), TIMEOUT(1800), "timeout_ms 2000 -> 1800", .latency_ms = 1900 },
+		{ TIMEOUT(2000), TIMEOUT(1800), "timeout 2s -> 1800ms", .latency_ms = 1900 },
 		{ ERRORS(0.1), CALLS("\"max_concurrency\": 50"), "none -> 50", .ticks = 5 },
 		{ ERRORS(0.1), CALLS("\"retries\": {\"max\": 2}"), "retries.max", .ticks = 5 },
 		{ ERRORS(0.1), ERRORS(0.1), "open_ms 5000 -> 6000",

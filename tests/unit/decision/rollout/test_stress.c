@@ -318,7 +318,7 @@ static void
 weaker_protection_of_a_dependency_needs_a_review(void **state)
 {
 	const struct setup setup = { ROW_CIRCUIT, "p",
-		.rules = "open := input.metrics.error_rate > 0.1\nsettings := {\"timeout_ms\": 2000}" };
+		.rules = "open := input.metrics.error_rate > 0.1\nsettings := {\"timeout\": \"2s\"}" };
 
 	UNUSED(state);
 	CHECK(&setup, { "overload", .data = CIRCUITS("\"strategy\": \"threshold\""), .held = true },
@@ -397,7 +397,7 @@ summary_lists_every_changed_setting(void **state)
 		if (f->type != CALL_FIELD_GROUP)
 			*calls = value_merge(w.arena, *calls, value_nest(w.arena, str_from_c(
 			    arena_printf(w.arena, "%s%s%s", f->group, f->group[0] ? "/" : "",
-				f->name)), value_int(1)));
+				f->key)), value_int(1)));
 	for (int i = 0; i < 2; i++) {
 		after.spec = value_nest(w.arena, STR("settings"), settings[i]);
 		changes[i] = setting_changes(i ? ROW_CIRCUIT : ROW_TARGET, STR("eu/a/b/c"), &before,

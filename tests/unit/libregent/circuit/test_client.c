@@ -223,7 +223,7 @@ largest_settings_fit_into_shared_memory(void **state)
 	struct shm_env env;
 
 	UNUSED(state);
-	value_to_json(call_settings_value(arena, &largest), JSON_COMPACT, &json);
+	value_to_json(call_settings_value(arena, &largest, CALL_NORMALIZED), JSON_COMPACT, &json);
 	shm_env_init(&env, "");
 	env.entry.settings = buf_str(&json);
 	shm_env_publish(&env, CIRCUIT_CLOSED, 1);

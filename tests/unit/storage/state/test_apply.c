@@ -364,7 +364,7 @@ zones_have_separate_breakers(void **state)
 	    "{\"zones\":{\"a\":{\"state\":\"open\"}}}")),
 	    "an override is in effect");
 	assert_string_equal(decide(f, circuit_row(f, revision, 3,
-	    "{\"settings\":{\"timeout_ms\":5}}")), "");
+	    "{\"settings\":{\"timeout\":\"5ms\"}}")), "");
 }
 
 static void
