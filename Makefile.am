@@ -57,10 +57,11 @@ CONTROLLER_LIBS = src/controller/libcontroller.la $(DAEMON_LIBS) $(STORAGE_LIBS)
 AGENT_LIBS = src/agent/libagent.la $(KUBERNETES_LIBS) $(DAEMON_LIBS) $(DECISION_LIBS) $(OPA_LIBS)
 CLI_LIBS = $(KUBERNETES_LIBS) $(STORAGE_LIBS) $(DECISION_LIBS) $(OPA_LIBS) $(EDIT_LIBS) $(CURSES_LIBS)
 
-# Every unit test links cmocka and the test case filter. The program is never built;
-# it exists only to give automake a rule for the filter's object file.
-TEST_LIBS = tests/unit/case_filter.$(OBJEXT) $(CMOCKA_LIBS)
-EXTRA_PROGRAMS = tests/unit/case_filter
+# Every unit test links cmocka and the harness. The program is never built; it
+# exists only to give automake a rule for the harness's object file.
+TEST_LIBS = tests/unit/harness.$(OBJEXT) $(CMOCKA_LIBS)
+EXTRA_PROGRAMS = tests/unit/harness
+tests_unit_harness_SOURCES = tests/unit/harness.c tests/unit/harness.h
 
 include src/base/module.mk
 include src/value/module.mk

@@ -83,7 +83,8 @@ def each_failure_mode_names_existing_tests():
             yield f"{FAILURE_MODES}: \"{block[:50]}...\" must end with lines of the form " \
                   "<!-- test: tests/FILE::NAME -->"
         for path, name in references:
-            if not exists(path) or not re.search(rf"^(def )?{name}\(", read(path), re.M):
+            definition = rf"^(def )?{name}\(|^TEST(_WITH)?\(\s*{name}[,)]"
+            if not exists(path) or not re.search(definition, read(path), re.M):
                 yield f"{FAILURE_MODES}: {path} has no test {name}"
 
 

@@ -28,6 +28,12 @@ largest_request_is_echoed_with_its_sender(void **state)
 	assert_string_equal(w.peer, w.agent == NULL ? "" : "n1");
 }
 
+static void
+largest_request_is_echoed_over_tls(void **state)
+{
+	largest_request_is_echoed_with_its_sender(state);
+}
+
 static unsigned
 n_feeds(void)
 {
@@ -764,16 +770,11 @@ main(void)
 {
 	const struct CMUnitTest tests[] = {
 		PLAIN(largest_request_is_echoed_with_its_sender),
-		TLS(largest_request_is_echoed_with_its_sender),
+		TLS(largest_request_is_echoed_over_tls),
 		TLS(subscriber_receives_only_its_region),
 		TLS(pending_requests_follow_a_redial),
 		TLS(subscriber_reconnects_to_restarted_server),
 		PLAIN(rapid_redials_leave_the_client_working),
-		PLAIN(nng_does_not_redial_while_the_dial_thread_is_stalled),
-#if NNG_MINOR_VERSION >= 8
-		PLAIN(barrier_waits_for_a_running_callback),
-		PLAIN(closing_during_a_dial_or_accept_does_not_crash),
-#endif
 		PLAIN(server_is_reachable_by_another_name),
 		PLAIN(addresses_are_validated),
 		cmocka_unit_test(other_minor_version_of_nng_is_refused),
@@ -797,6 +798,11 @@ main(void)
 		PLAIN(queued_write_does_not_read_its_buffer),
 		PLAIN(costly_connection_is_paused),
 		PLAIN(feeds_of_unknown_regions_are_limited),
+		PLAIN(nng_does_not_redial_while_the_dial_thread_is_stalled),
+#if NNG_MINOR_VERSION >= 8
+		PLAIN(barrier_waits_for_a_running_callback),
+		PLAIN(closing_during_a_dial_or_accept_does_not_crash),
+#endif
 	};
 
 	signal(SIGPIPE, SIG_IGN);
