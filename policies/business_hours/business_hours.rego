@@ -13,7 +13,7 @@ import data.tracking
 
 hours := thresholds.settings.business_hours
 
-today := sprintf("%d-%02d-%02d", time.date([time.parse_rfc3339_ns(input.time), hours.zone]))
+today := sprintf("%d-%02d-%02d", time.date([time.parse_rfc3339_ns(input.time), hours.time_zone]))
 
 holiday if today in data.external.calendar.holidays
 

@@ -4,7 +4,7 @@ package business_hours_pipeline_test
 
 import data.lib.thresholds
 
-office := object.union(thresholds.defaults, {"business_hours": {"zone": "Europe/Berlin", "from": 8, "to": 18}})
+office := object.union(thresholds.defaults, {"business_hours": {"time_zone": "Europe/Berlin", "from": 8, "to": 18}})
 
 low_load := {"deployment": "shop", "metrics": {"p99_latency_ms": 100, "error_rate": 0, "cpu_avg": 0.1}}
 
@@ -33,7 +33,7 @@ test_scales_in_after_business_hours if {
 }
 
 test_schedule_keeps_its_minimum_until_it_ends if {
-	floor := {"zone": "Europe/Berlin", "days": ["sat"], "from": "12:00", "to": "13:00", "min": 6}
+	floor := {"time_zone": "Europe/Berlin", "days": ["sat"], "from": "12:00", "to": "13:00", "min": 6}
 	target := object.union(shop, {"settings": {"schedule": [floor]}})
 	every n in desired(target, "2025-03-15T11:20:00Z") {
 		n == 6

@@ -2,7 +2,7 @@ package business_hours_test
 
 import data.business_hours
 
-office := {"business_hours": {"zone": "Europe/Berlin", "from": 8, "to": 18, "min": 3}}
+office := {"business_hours": {"time_zone": "Europe/Berlin", "from": 8, "to": 18, "min": 3}}
 
 calendar := {"calendar": {"holidays": ["2025-05-01"], "busy": ["2025-11-29"]}}
 

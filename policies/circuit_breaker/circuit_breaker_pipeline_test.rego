@@ -9,10 +9,10 @@ start := time.parse_rfc3339_ns("2025-03-15T14:30:00Z")
 # The entry point is explicit, because a bundle that copies this module may use another
 # one.
 payments := {"kind": "circuit", "entry": "circuit_breaker", "settings": {
-	"jitter": 0,
-	"open_ms": 5000,
-	"max_open_ms": 60000,
-	"ramp_s": 0,
+	"jitter_percent": 0,
+	"open_duration": "5s",
+	"max_open_duration": "1m",
+	"ramp_step_duration": 0,
 }}
 
 failing := {"input": {"metrics": {"error_rate": 0.95}}}

@@ -10,7 +10,7 @@ checkout := {
 	"kind": "circuit",
 	"entry": "dependencies",
 	"service": "checkout",
-	"settings": {"jitter": 0, "ramp_s": 0, "open_ms": 5000},
+	"settings": {"jitter_percent": 0, "ramp_step_duration": 0, "open_duration": "5s"},
 }
 
 depends := {"checkout": {"requires": ["payments"], "uses": ["reviews"]}}

@@ -23,12 +23,12 @@ settings := object.union(defaults, data.thresholds) if {
 } else := defaults
 
 # True from Monday to Friday within the optional setting business_hours, such as
-# {"zone": "Europe/Berlin", "from": 8, "to": 18}.
+# {"time_zone": "Europe/Berlin", "from": 8, "to": 18}.
 business_hours(now) if {
 	hours := settings.business_hours
 	ns := time.parse_rfc3339_ns(now)
-	not time.weekday([ns, hours.zone]) in {"Saturday", "Sunday"}
-	[hour, _, _] := time.clock([ns, hours.zone])
+	not time.weekday([ns, hours.time_zone]) in {"Saturday", "Sunday"}
+	[hour, _, _] := time.clock([ns, hours.time_zone])
 	hour >= hours.from
 	hour < hours.to
 }

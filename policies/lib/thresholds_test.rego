@@ -2,7 +2,7 @@ package lib.thresholds_test
 
 import data.lib.thresholds
 
-office := {"business_hours": {"zone": "Europe/Berlin", "from": 8, "to": 18}}
+office := {"business_hours": {"time_zone": "Europe/Berlin", "from": 8, "to": 18}}
 
 test_without_data_the_defaults_hold if {
 	thresholds.settings == thresholds.defaults with data.thresholds as {}
@@ -56,7 +56,7 @@ known(name, value) if {
 }
 
 known("business_hours", hours) if {
-	time.clock([0, hours.zone])
+	time.clock([0, hours.time_zone])
 	hours.from < hours.to
 }
 
@@ -71,7 +71,7 @@ test_every_threshold_of_this_bundle_is_known if all_known
 test_invalid_threshold_is_detected if {
 	not all_known with data.thresholds as {"latency": 500}
 	not all_known with data.thresholds as {"latency_ms": "500"}
-	not all_known with data.thresholds as {"business_hours": {"zone": "Europe/Berln", "from": 8, "to": 18}}
-	not all_known with data.thresholds as {"business_hours": {"zone": "Europe/Berlin", "from": 22, "to": 6}}
+	not all_known with data.thresholds as {"business_hours": {"time_zone": "Europe/Berln", "from": 8, "to": 18}}
+	not all_known with data.thresholds as {"business_hours": {"time_zone": "Europe/Berlin", "from": 22, "to": 6}}
 	all_known with data.thresholds as object.union(office, {"latency_ms": 500})
 }

@@ -3,7 +3,7 @@ package queue_depth_pipeline_test
 
 start := time.parse_rfc3339_ns("2025-03-15T14:30:00Z")
 
-workers := {"entry": "queue_depth", "min": 0, "max": 50, "desired": 10, "settings": {"zero": "allowed"}}
+workers := {"entry": "queue_depth", "min": 0, "max": 50, "desired": 10, "settings": {"scale_to_zero": true}}
 
 # Returns the desired replicas for 15 minutes of constant metrics.
 run(metrics) := [result.desired | some result in results] if {

@@ -6,7 +6,7 @@ import data.lib.thresholds
 
 start := time.parse_rfc3339_ns("2025-03-15T14:30:00Z")
 
-payments := {"kind": "circuit", "entry": "recovery", "settings": {"jitter": 0, "open_ms": 5000, "max_open_ms": 60000, "ramp_s": 5}}
+payments := {"kind": "circuit", "entry": "recovery", "settings": {"jitter_percent": 0, "open_duration": "5s", "max_open_duration": "1m", "ramp_step_duration": "5s"}}
 
 failing := {"input": {"metrics": {"error_rate": 0.95}}}
 

@@ -14,11 +14,11 @@ package scaling
 # A deviation from a target value within these fractions changes nothing.
 tolerance := 0.1
 
-up_tolerance := input.spec.up_tolerance / 100 if input.spec.up_tolerance
+up_tolerance := input.spec.settings.scale_up.tolerance / 100 if input.spec.settings
 
 else := tolerance
 
-down_tolerance := input.spec.down_tolerance / 100 if input.spec.down_tolerance
+down_tolerance := input.spec.settings.scale_down.tolerance / 100 if input.spec.settings
 
 else := tolerance
 

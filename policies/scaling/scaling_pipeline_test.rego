@@ -32,7 +32,7 @@ workers(entries, growth, more) := results[39].desired if {
 	ticks := [{"time": start + (i * 10000000000), "input": {"metrics": object.union({"waiting": i * growth}, more)}} |
 		some i in numbers.range(1, 40)
 	]
-	results := regent.pipeline(spec, ticks) with data.regent as {"targets": {"*": {"zero": "allowed"}}}
+	results := regent.pipeline(spec, ticks) with data.regent as {"targets": {"*": {"scale_to_zero": true}}}
 }
 
 # The formula of the HPA knows only the backlog's level, not how many workers keep it there.

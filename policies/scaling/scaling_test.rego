@@ -31,8 +31,9 @@ test_average_and_container_entries_have_their_own_metrics if {
 }
 
 test_each_direction_has_its_tolerance if {
+	settings := {"scale_up": {"tolerance": 0}, "scale_down": {"tolerance": 30}}
 	every usage, replicas in {0.42: 6, 0.49: 10, 0.7: 10, 0.71: 11} {
-		desired({"metrics": [cpu], "up_tolerance": 0, "down_tolerance": 30}, {"cpu_avg": usage}, {}) == replicas
+		desired({"metrics": [cpu], "settings": settings}, {"cpu_avg": usage}, {}) == replicas
 	}
 }
 

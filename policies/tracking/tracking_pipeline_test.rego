@@ -72,7 +72,7 @@ tick(rate) := desired(results) if {
 			"window": {"known": 10, "filled": rate * 8, "coverage": 0.5},
 		}
 	]
-	no_delays := object.union(shop, {"settings": {"scale_down_stabilization_s": 0}})
+	no_delays := object.union(shop, {"settings": {"scale_down": {"stabilization": 0}}})
 	results := regent.pipeline(no_delays, series) with data.tracked as targets with data.regent as {}
 	some line in results[0].trace
 	contains(line, sprintf("10 calls/s reported, %d including missing agents", [rate * 8]))

@@ -12,7 +12,7 @@ base := {
 	"kind": "circuit",
 	"entry": "zones",
 	"service": "payments",
-	"settings": {"jitter": 0, "ramp_s": 0},
+	"settings": {"jitter_percent": 0, "ramp_step_duration": 0},
 }
 
 of_zone(zone) := object.union(base, {"zone": zone})

@@ -6,6 +6,7 @@
 
 #include "cli/core/command.h"
 #include "cli/manual/topics.h"
+#include "decision/decision.h"
 
 enum { HELP_COLUMN = 34 /* column at which option descriptions start */ };
 
@@ -232,7 +233,7 @@ static const struct option help_table[] = {
 	{ "html", 0, OPTION_FLAG, offsetof(struct help_options, html), NULL,
 	    "Print the whole manual as one HTML file", NULL },
 	{ "schema", 0, OPTION_FLAG, offsetof(struct help_options, schema), NULL,
-	    "Print the JSON Schema of a target or circuit spec", NULL },
+	    "Print the JSON Schema of a target, a circuit or settings", NULL },
 	{ "search", 0, OPTION_FLAG, offsetof(struct help_options, search), NULL,
 	    "Search even if the words name a command or topic", NULL },
 	{ 0 },
@@ -241,13 +242,14 @@ static const struct option help_table[] = {
 static enum exit_code
 print_schema(const struct call *call)
 {
-	struct value schema = spec_schema(call->arena, str_from_c(
-	    call->n_args == 0 ? "" : call->args[0]), true);
+	struct str kind = str_from_c(call->n_args == 0 ? "" : call->args[0]);
+	struct value schema = str_eq_c(kind, "settings") ? bundle_settings_schema(call->arena) :
+	    spec_schema(call->arena, kind, true);
 	struct buf out = { 0 };
 
 	if (!value_defined(schema))
 		return command_usage(&command_help,
-		    "--schema needs the argument target or circuit");
+		    "--schema needs the argument target, circuit or settings");
 	value_to_json(schema, JSON_INDENT, &out);
 	buf_add_byte(&out, '\n');
 	command_print(&out);

@@ -241,7 +241,7 @@ src/cli/texts.c: $(manual_files) $(cli_templates) $(dist_pipeline_schema_DATA) \
 man1_MANS = regent.1
 man7_MANS = $(topic_names:%=regent-%.7)
 nodist_doc_DATA = manual.html
-nodist_pipeline_schema_DATA = target.json circuit.json
+nodist_pipeline_schema_DATA = target.json circuit.json settings.json
 bashcompletiondir = $(datadir)/bash-completion/completions
 zshcompletiondir = $(datadir)/zsh/site-functions
 fishcompletiondir = $(datadir)/fish/vendor_completions.d
@@ -259,7 +259,7 @@ regent-%.7: regent$(EXEEXT)
 	$(AM_V_GEN)$(EMULATOR) ./regent$(EXEEXT) help $* --man > $@
 manual.html: regent$(EXEEXT)
 	$(AM_V_GEN)$(EMULATOR) ./regent$(EXEEXT) help --html > $@
-target.json circuit.json: regent$(EXEEXT)
+target.json circuit.json settings.json: regent$(EXEEXT)
 	$(AM_V_GEN)$(EMULATOR) ./regent$(EXEEXT) help $(@:.json=) --schema > $@
 completion/regent: regent$(EXEEXT)
 	$(AM_V_GEN)$(MKDIR_P) completion && \

@@ -64,24 +64,20 @@ struct setting_expects {
 };
 
 struct scale_settings {
-#define TARGET(name, unit, initial, min, max, help) int64_t name;
-#define TARGET_CHOICE(name, words, initial, help) int64_t name;
-#define TARGET_LIST(name, help) struct setting_##name name;
+#define TARGET(field, name, level, initial, type, help) int64_t field;
+#define TARGET_LIST(field, name, level, help) struct setting_##field field;
 #include "decision/settings/settings.def"
 };
 struct breaker_settings {
-#define CIRCUIT(name, unit, initial, min, max, help) int64_t name;
-#define CIRCUIT_CHOICE(name, words, initial, help) int64_t name;
+#define CIRCUIT(field, name, level, initial, type, help) int64_t field;
 #include "decision/settings/settings.def"
 };
 
 /* Values of the enumerated settings, in the order of settings.def. */
 enum { BREAKER_ADAPTIVE, BREAKER_THRESHOLD };
-enum { SCALE_ZERO_NEVER, SCALE_ZERO_ALLOWED };
 /* An HPA without `behavior` uses an older algorithm, and not the defaults of that field. */
 enum scale_emulation { SCALE_EMULATE_OFF, SCALE_EMULATE_HPA, SCALE_EMULATE_HPA_WITHOUT_BEHAVIOR };
-enum { SCALE_PREFER_AVAILABILITY, SCALE_PREFER_COST };
-/* Values of the `windows` setting: which decisions consult the short window.
+/* Values of `short_window_mode`: which decisions consult the short window.
  *
  * The default is BOTH, so that one rise in load causes one step. The long
  * window still holds samples from before the last step, and on its own proposed
@@ -99,17 +95,52 @@ enum {
 };
 enum { SCALE_SELECT_MAX, SCALE_SELECT_MIN, SCALE_SELECT_DISABLED };
 
-/* Describes one setting, for help, the manual and the JSON Schema. */
-struct setting_info {
-	enum row_object kind; /* Target or circuit. */
-	const char *name, *unit, *help;
-	const char *choices; /* "never|allowed"; NULL for numbers and lists. */
-	bool list;
-	int64_t initial, min, max; /* For an enumerated setting, indexes into `choices`. */
+enum setting_type {
+	SETTING_INTEGER,
+	SETTING_DURATION,
+	SETTING_BOOLEAN,
+	SETTING_CHOICE,
+	SETTING_LIST,
 };
 
-/* Returns the static table of all settings, and its length in `ret_n`. */
-const struct setting_info *setting_table(size_t *ret_n);
+/* A row of settings.def or of api/row/rollout_rules.def. */
+struct setting_info {
+	const char *name, *help; /* The name of a group's member is GROUP.NAME. */
+	bool is_common;
+	int64_t initial;
+	size_t offset; /* In struct scale_settings or struct breaker_settings. */
+	enum setting_type type;
+	int64_t min, max; /* Of an integer or a duration. */
+	int64_t unit_ns; /* Of a duration's field, default and limits. */
+	const char *choices; /* "max|min|disabled" */
+	const struct setting_list *list;
+};
+struct setting_table {
+	const char *what; /* Describes a row in errors: "target setting". */
+	const struct setting_info *rows;
+	size_t n;
+};
+extern const struct setting_table rollout_rule_table;
+
+/* Returns the static table of the settings of targets or circuits. */
+const struct setting_table *setting_table(enum row_object kind);
+
+/* Returns the row with this dotted name, or NULL. */
+const struct setting_info *setting_find(const struct setting_table *table, const char *name);
+
+/* Returns the field value `n` of a scalar setting as a user writes it, in `arena`. */
+struct value setting_value(struct arena *arena, const struct setting_info *s, int64_t n);
+
+/* Appends that value as text, without quotes. */
+void setting_format(const struct setting_info *s, int64_t n, struct buf *out);
+
+/* Return the JSON Schema of one setting, of a map of settings, and of data.regent, in `arena`. */
+struct value setting_schema(struct arena *arena, const struct setting_info *s);
+struct value settings_schema(struct arena *arena, const struct setting_table *table);
+struct value bundle_settings_schema(struct arena *arena);
+
+/* Validates rollout rules, which may be undefined. Returns ERR_INVAL with the offending key. */
+MUST_CHECK enum err rollout_rules_validate(struct value rules, struct diag *diag);
 
 /* Sets all scaling settings to their defaults. */
 void scale_settings_init(struct scale_settings *settings);
@@ -128,8 +159,8 @@ MUST_CHECK enum err setting_layer_new(enum row_object kind, struct value map,
 
 /* Frees a layer; `layer` may be NULL. */
 void setting_layer_free(struct setting_layer *layer);
-/* Overwrites the settings that `layer` contains; `layer` may be NULL. A list is
- * replaced as a whole and borrowed from the layer. */
+/* Overwrites the settings that `layer` contains; `layer` may be NULL. A group is merged
+ * field by field. A list is replaced as a whole and borrowed from the layer. */
 void scale_settings_apply(struct scale_settings *settings,
     const struct setting_layer *layer);
 
@@ -157,7 +188,14 @@ enum {
 	SCALE_SLOTS_PER_WINDOW = 30, /* A slot spans window / this. */
 	SCALE_HISTORY_MAX = 5, /* Past decisions that the policy sees. */
 	SCALE_WHAT_IF_MAX = 8, /* Hypothetical evaluations before one scale-in. */
+	/* At low traffic, this many slow or failed calls cannot cause a scale-out: a cold cache or
+	 * a deployment causes a few at any size. */
+	SCALE_IGNORED_BAD_CALLS = 3,
 };
+
+/* With reports from fewer than half of the expected agents, the metrics may not describe the
+ * fleet, so no replica is removed and no circuit changes state. */
+enum { COVERAGE_MIN_PERCENT = 50 };
 
 enum policy_outcome {
 	POLICY_DEFINED, /* The policy returned replicas, or a circuit verdict. */
@@ -334,7 +372,7 @@ struct scale_memory {
 	unsigned n_readied;
 	struct scale_trial trial;
 	int64_t woken_ns; /* Last start from zero replicas for a request; 0 = never. */
-	int64_t idle_ns; /* With zero_cooldown_s, since when no replica is needed, or 0. */
+	int64_t idle_ns; /* With scale_to_zero_delay, since when no replica is needed, or 0. */
 	bool measured; /* The target has had metrics at some time. */
 	uint32_t floor; /* A scheduled minimum that the count may still reflect. */
 	int64_t no_evidence_ns; /* Start of missing evidence; 0 = evidence exists. */
@@ -344,7 +382,6 @@ struct scale_memory {
 	struct scale_delay delay;
 	int64_t dropped_ns; /* Last sudden drop in traffic; 0 = never. */
 	int direction; /* Last change: 1 up, -1 down, 0 none yet. */
-	int64_t reversed_ns; /* Last change of direction; 0 = never. */
 	/* In observe mode: whether the other autoscaler agrees, since when, and
 	 * the earlier totals of agreement and disagreement. */
 	bool compared, agrees;
@@ -399,6 +436,7 @@ uint32_t scale_settle(struct arena *arena, const struct scale_input *in,
 
 enum {
 	BASELINE_DAYS = 7, /* Days that the baseline covers. */
+	BASELINE_MIN_DAYS = 6, /* Any six days include a weekday and a weekend day. */
 	BASELINE_MIN_DIFFERENCE = 2, /* A smaller difference in replicas is never an anomaly. */
 };
 
@@ -453,6 +491,11 @@ enum {
 	BREAKER_LEVEL_MAX = 20, /* Doublings of the open duration. */
 	BREAKER_RAMP_MAX = 1000000, /* Calls in one step of the ramp. */
 	BREAKER_SUDDEN_S = 3, /* Window for detecting a sudden outage. */
+	/* Calls that the agreeing agents must have made, unless min_volume is lower. Among 20, one
+	 * failure stays below the usual threshold of 10%. */
+	BREAKER_QUORUM_VOLUME = 20,
+	/* Time in the closed state that undoes one doubling: the default maximum open duration. */
+	BREAKER_DECAY_S = 60,
 };
 
 /* Returns the state that callers experience, given the mode. A circuit in

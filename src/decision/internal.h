@@ -45,24 +45,41 @@ uint64_t events_sum(const struct scale_event *events, unsigned n_events,
 
 /* Settings */
 
-struct setting_set { /* One numeric setting of a layer. */
-	size_t offset;
+struct setting_set { /* One scalar setting of a layer. */
+	const struct setting_info *info;
 	int64_t n;
 };
 struct setting_layer {
 	struct arena *arena;
 	VEC(struct setting_set) sets;
 	VEC(struct tz *) zones; /* Owned by the layer. */
-#define TARGET_LIST(name, help) \
-	bool has_##name; \
-	struct setting_##name name;
+#define TARGET_LIST(field, name, level, help) \
+	bool has_##field; \
+	struct setting_##field field;
 #include "decision/settings/settings.def"
 };
-/* Parses the list setting `name` into the layer. On ERR_INVAL the message
- * starts with the position in the list. */
-MUST_CHECK enum err setting_list_read(struct setting_layer *layer,
-    const char *name, struct value v, struct diag *diag);
 
+struct setting_list {
+	/* Parses `v` into the layer. On ERR_INVAL the message starts with the position in `v`. */
+	enum err (*read)(struct setting_layer *layer, struct value v, struct diag *diag);
+	const char *schema; /* JSON Schema, without a description. */
+};
+#define TARGET_LIST(field, name, level, help) extern const struct setting_list setting_list_##field;
+#include "decision/settings/settings.def"
+extern const struct setting_list setting_list_canary_objects, setting_list_canary_labels;
+
+/* Returns the name of the map that contains the setting, or "". */
+struct str setting_group(const struct setting_info *s);
+
+/* Returns a word of an enumerated setting, or "" after the last. */
+struct str setting_choice(const struct setting_info *s, int64_t index);
+
+/* Returns true if the default of a duration is derived, and written `auto`. */
+static inline bool
+setting_allows_auto(const struct setting_info *s)
+{
+	return s->initial < s->min;
+}
 
 /* Circuit breaker */
 

@@ -109,6 +109,7 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/scaling/guard_chain.c \
 	src/decision/settings/layers.c \
 	src/decision/settings/list_settings.c \
+	src/decision/settings/schema.c \
 	src/decision/settings/settings.c \
 	src/decision/settings/settings.def \
 	src/decision/sim/breaker.c \
@@ -137,5 +138,4 @@ dist_pipeline_schema_DATA = \
 	src/decision/pipeline/schema/circuit-answer.json \
 	src/decision/pipeline/schema/circuit-input.json \
 	src/decision/pipeline/schema/scaling-answer.json \
-	src/decision/pipeline/schema/scaling-input.json \
-	src/decision/pipeline/schema/settings.json
+	src/decision/pipeline/schema/scaling-input.json

@@ -194,7 +194,7 @@ def test_metric_windows(teams):
     circuits = [f"eu/blog/circuit/c{i}" for i in range(130)]
     for key in circuits:
         teams.blog.write("circuit put", key=key, spec={"service": "s", "each": "instance",
-                                                       "settings": {"window_s": 3600}})
+                                                       "settings": {"window": "1h"}})
 
     def blog_is_full():
         for i in range(0, len(circuits), 45):

@@ -426,7 +426,7 @@ def viewers():
         cluster.regent_json("bundle", "push", os.path.dirname(path), "--region", "eu")
         assert c.regent("apply", "-f", "-", stdin=json.dumps({"targets": {
             f"eu/shop/deployment/web{i}": {"min": 1, "max": 100000, "replicas": 1,
-                                           "settings": {"up_period_s": 1}}
+                                           "settings": {"scale_up": {"period": "1s"}}}
             for i in range(150)}})).code == 0
         unwatched = cost()
         for _ in range(16):

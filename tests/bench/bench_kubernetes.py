@@ -23,7 +23,7 @@ from fleet import SOURCE, Fleet, program  # noqa: E402
 
 SCALERS = ["hpa", "imported", "regent"]
 COPIES, PHASES_S = 7, 30  # 30 s is a multiple of both evaluation intervals.
-SETTLE_S, WATCH_S = 75, int(os.environ.get("WATCH_S", "360"))  # Longer than `ready_s`.
+SETTLE_S, WATCH_S = 75, int(os.environ.get("WATCH_S", "360"))  # Longer than `ready_timeout`.
 POD_START = {"ready-after": "5"}
 # name: (replicas, factor of the load, replicas needed)
 SCENARIOS = {"step": (4, 5, 20), "stalled_rollout": (12, 1.43, 18), "pending": (4, 2, 8)}

@@ -520,7 +520,7 @@ run(struct arena *arena, char **argv, const struct trace *traces, size_t n,
 		history_stats.on = false;
 		if (e == OK)
 			e = regent_run(&traces[i], policy, "regent_60",
-			    ", \"settings\": {\"scale_down_stabilization_s\": 60}", diag);
+			    ", \"settings\": {\"scale_down\": {\"stabilization\": \"1m\"}}", diag);
 	}
 	if (e == OK)
 		history_stats_print();

@@ -60,8 +60,8 @@ desired_replicas := ceil(input.metrics.request_rate / per_replica)
 reasons contains sprintf("%v calls per second, %v per replica",
                          [round(input.metrics.request_rate), per_replica])
 """
-RELEASE = {"replay_s": 0, "shadow_s": 13 * HOUR, "canary_s": HOUR, "canary_percent": 34,
-           "least_percent": 10, "halved_percent": 100, "opened_percent": 100}
+ROLLOUT = {"replay": 0, "shadow": "13h", "canary": "1h", "canary_percent": 34,
+           "min_replicas_percent": 10, "max_halved_targets_percent": 100, "max_affected_calls_percent": 100}
 
 
 def target(name):
@@ -78,9 +78,9 @@ PLAN = [
         "circuit_error_rate": 0.05}}),
     (1.6, "run_command", "bundle", "rollback", "--region", "eu"),
     (2.0, "run_command", "target", "set", target("search"), "20", "--for", "40m"),
-    (2.5, "push", "enable staged rollouts", {"regent": {"release": RELEASE}}),
+    (2.5, "push", "enable staged rollouts", {"regent": {"rollout": ROLLOUT}}),
     (3.0, "push", "fewer replicas at night, higher error threshold", {
-        "regent": {"release": RELEASE}, "night_factor": 1.6,
+        "regent": {"rollout": ROLLOUT}, "night_factor": 1.6,
         "thresholds": {"circuit_error_rate": 0.5}}),
     (4.0, "capacity", 45),
     (5.9, "run_command", "target", "pause", target("login"), "--for", "20m"),

@@ -31,8 +31,8 @@ LONG_FAULT_SHARE = 0.25  # Of the faults that do not need to be long.
 POLL_INTERVAL_S = 1
 
 # No guard may hold the clock back, and it must stop soon after its metric does.
-CLOCK_SETTINGS = {"up_tolerance": 0, "windows": "off", "no_help": "off", "ready_s": 0,
-                  "metric_delay_s": 0, "window_s": 10}
+CLOCK_SETTINGS = {"scale_up": {"tolerance": 0}, "short_window_mode": "none", "scale_out_check": False, "ready_timeout": 0,
+                  "metric_delay": 0, "window": "10s"}
 POLICY = """package scaling
 
 import data.regent.scaling as built_in
@@ -128,7 +128,7 @@ class EndToEndRun(Run):
         spec = {"min": BOUNDS[name][0], "max": BOUNDS[name][1], "hook_ms": 5000,
                 "actuator": {"agent": agent} if agent else {"labels": {"role": "scaler"}},
                 "metrics": [{"name": "queue", "per_replica": JOBS_PER_REPLICA}],
-                "gauges": {"queue": "max"}, "settings": {"scale_down_stabilization_s": 10}}
+                "gauges": {"queue": "max"}, "settings": {"scale_down": {"stabilization": "10s"}}}
         self.command("target", "put", target_key(name), "-", stdin=json.dumps(spec))
 
     def resize(self, name, send=None):
@@ -214,7 +214,7 @@ class EndToEndRun(Run):
              "labels": {"clock": "yes"}, "settings": CLOCK_SETTINGS}))
         for name in FORCED, AUTOMATIC:
             self.command("circuit", "put", circuit_key(name), "-", stdin=json.dumps(
-                {"service": name, "settings": {"open_ms": 2000}}))
+                {"service": name, "settings": {"open_duration": "2s"}}))
         self.push_bundle(0)
         for identifier in AGENTS:
             self.add_agent(identifier)

@@ -22,18 +22,18 @@ REGENT = os.path.abspath(os.path.join(os.environ.get("builddir", "."), "regent")
 TABLE = re.compile(r"^\| scenario \|.*?\n\n", re.M | re.S)
 
 TRACKED = {"tracked": {"*": {"request_rate": 17.5, "cpu": 0.7, "latency_ms": 800}}}
-ALL_DAY = {"zone": "UTC", "from": 0, "to": 24}
+ALL_DAY = {"time_zone": "UTC", "from": 0, "to": 24}
 # One column per bundle: scaling package, circuit package and data.
 BUNDLES = {
     "scaling": ("scaling", "circuit_breaker", {}),
     "tracking": ("tracking", "circuit_breaker", TRACKED),
     "latency_slo": ("latency_slo", "circuit_breaker", {
         "slo": {"*": {"objective": 0.99}},
-        "regent": {"targets": {"*": {"window_s": 3600, "short_window_s": 60}}}}),
+        "regent": {"targets": {"*": {"window": "1h", "short_window": "1m"}}}}),
     "business_hours": ("business_hours", "circuit_breaker",
                        {**TRACKED, "thresholds": {"business_hours": ALL_DAY}}),
     "recovery": ("tracking", "recovery",
-                 {**TRACKED, "regent": {"circuits": {"*": {"ramp_s": 10}}}}),
+                 {**TRACKED, "regent": {"circuits": {"*": {"ramp_step_duration": "10s"}}}}),
 }
 
 

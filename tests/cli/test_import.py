@@ -12,10 +12,11 @@ import yaml
 REGENT = os.path.abspath(os.path.join(os.environ.get("builddir", "."), "regent"))
 TOP = pathlib.Path(__file__).parents[2]
 MANIFESTS = TOP / "tests/fuzz/corpus/import"
-HPA_DEFAULTS = {"emulate": "hpa", "scale_down_stabilization_s": 300, "up_percent": 100,
-                "up_replicas": 4, "up_period_s": 15}
-NO_BEHAVIOR = {"emulate": "hpa_without_behavior", "scale_down_stabilization_s": 300,
-               "up_percent": 100, "up_period_s": 1}
+HPA_UP = {"percent": 100, "replicas": 4, "period": "15s"}
+HPA_DEFAULTS = {"emulate": "hpa", "scale_down": {"stabilization": "5m"}, "scale_up": HPA_UP}
+NO_SCALE_IN = {**HPA_DEFAULTS, "scale_down": {"stabilization": "5m", "select": "disabled"}}
+NO_BEHAVIOR = {"emulate": "hpa_without_behavior", "scale_down": {"stabilization": "5m"},
+               "scale_up": {"percent": 100, "period": "1s"}}
 CPU = {"type": "cpu", "metricType": "Utilization", "metadata": {"value": "50"}}
 
 
@@ -90,10 +91,10 @@ def test_hpa_with_every_metric_type():
             {"name": "cloud_backlog", "perReplica": 30,
              "external": {"metric": "cloud|backlog", "selector": "queue=mail"}},
             {"resource": "cpu", "utilization": 65}],
-        "settings": {"scale_up_stabilization_s": 20, "up_select": "min", "up_percent": 40,
-                     "up_replicas": 7, "up_period_s": 30, "scale_down_stabilization_s": 300,
-                     "down_select": "max", "down_percent": 0, "down_replicas": 1,
-                     "down_period_s": 90, "emulate": "hpa"}}
+        "settings": {"scaleUp": {"stabilization": "20s", "select": "min", "percent": 40,
+                                 "replicas": 7, "period": "30s"},
+                     "scaleDown": {"stabilization": "5m", "select": "max", "percent": 0,
+                                   "replicas": 1, "period": "90s"}, "emulate": "hpa"}}
     assert "spec.behavior.scaleUp.policies" in notes and "scaleDown" not in notes
 
 
@@ -107,7 +108,8 @@ def test_hpa_defaults():
 def test_v1_annotations_in_a_typed_list():
     (resource,), notes = run_import(manifest("list.json"))
     assert resource["spec"]["metrics"] == [{"name": "jobs", "pods": {"metric": "jobs"}, "average": 4}]
-    assert resource["spec"]["settings"] == {**HPA_DEFAULTS, "scale_down_stabilization_s": 0}
+    assert resource["spec"]["settings"] == {
+        "emulate": "hpa", "scaleUp": HPA_UP, "scaleDown": {"stabilization": "0s"}}
     assert "[0].pods.extra" in notes
 
 
@@ -122,9 +124,9 @@ def test_scaled_object():
         {"resource": "cpu", "container": "app", "average": 0.25},
         {"name": "postgresql", "per_replica": 9, "activation": 0}]
     assert spec["settings"] == {
-        **HPA_DEFAULTS, "zero": "allowed", "fallback_replicas": 3, "fallback_s": 60,
-        "down_select": "disabled", "up_tolerance": 5, "zero_cooldown_s": 90,
-        "schedule": [{"zone": "Asia/Tokyo", "days": ["fri"], "from": "22:00", "to": "06:15", "min": 8}]}
+        **NO_SCALE_IN, "scale_to_zero": True, "fallback_replicas": 3, "fallback_delay": "1m",
+        "scale_up": {**HPA_UP, "tolerance": 5}, "scale_to_zero_delay": "90s",
+        "schedule": [{"time_zone": "Asia/Tokyo", "days": ["fri"], "from": "22:00", "to": "06:15", "min": 8}]}
 
 
 def test_activation_threshold_decides_between_zero_and_one():
@@ -142,7 +144,7 @@ def test_directory_as_targets():
                                      "eu/bank/deployment/mailer", "eu/bank/deployment/old"]
     assert file["circuits"] == {"eu/bank/circuit/ledger-rule": {
         "service": "ledger", "mode": "observe", "each": "instance",
-        "settings": {"consecutive_failures": 3, "open_ms": 90000, "max_open_ms": 300000,
+        "settings": {"consecutive_failures": 3, "open_duration": "90s", "max_open_duration": "5m",
                      "max_ejection_percent": 10}}}
     for text in (result.stdout, result.stderr):
         assert "spec.cooldownPeriod" in text and "spec.trafficPolicy.connectionPool" in text
@@ -405,7 +407,7 @@ def test_remaining_difference_is_named(source, note):
 def test_paused_direction_gives_the_hpa_a_behavior():
     source = scaled_object(CPU)
     source["metadata"]["annotations"] = {"autoscaling.keda.sh/paused-scale-in": "true"}
-    assert target_spec(source)["settings"] == {**HPA_DEFAULTS, "down_select": "disabled"}
+    assert target_spec(source)["settings"] == NO_SCALE_IN
 
 
 def with_generated_hpa(source, *metrics):

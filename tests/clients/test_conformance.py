@@ -49,7 +49,7 @@ class Node:
 
     def put(self, name, **spec):
         self.fleet.regent_json("circuit", "put", f"eu/shop/circuit/{name}", "-",
-                               stdin=json.dumps({"service": name, "window_s": 120, **spec}))
+                               stdin=json.dumps({"service": name, "window": "2m", **spec}))
 
     def force(self, name, state):
         self.fleet.regent_json("circuit", "force", f"eu/shop/circuit/{name}", state)
@@ -161,14 +161,14 @@ def test_open_circuit_rejects_without_any_request(node, service, via):
 
 
 def test_circuit_opens_probes_and_closes(node, service):
-    name = node.circuit(None, min_volume=10, open_ms=1000)
+    name = node.circuit(None, min_volume=10, open_duration="1s")
     node.wait_results(["open"] * 5, name, service.url(500), count=5)
     wait_until(lambda: node.client.call(name, service.url(200), count=5) == [200] * 5 and
                node.agent.peek(name).get("state") == "closed", 90, "probes close the circuit")
 
 
 def test_admin_passes_an_open_circuit(node, service):
-    name = node.circuit(None, min_volume=10, open_ms=300000)
+    name = node.circuit(None, min_volume=10, open_duration="5m")
     node.wait_results(["open"] * 5, name, service.url(500), count=5)
     node.wait_results([500] * 5, name, service.url(500), count=5, metadata={"role": "admin"})
     node.wait_results(["open"] * 5, name, service.url(500), count=5, metadata={"role": "user"})

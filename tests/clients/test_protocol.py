@@ -72,7 +72,7 @@ def test_watch_repeats_snapshots_and_follows_changes(dev, agent):
 
 def test_snapshot_has_optional_fields_only_while_they_apply(dev, agent):
     optional = {"passive": True, "slow_ms": 700, "instances": True}
-    put_circuit(dev, "rich", mode="observe", each="instance", settings={"slow_ms": 700})
+    put_circuit(dev, "rich", mode="observe", each="instance", settings={"slow_call_duration": "700ms"})
     put_circuit(dev, "plain")
     with watch(agent, "rich,plain") as stream:
         read_until(stream, "rich", **optional)
@@ -84,7 +84,7 @@ def test_snapshot_has_optional_fields_only_while_they_apply(dev, agent):
 
 
 def test_started_calls_that_hang_count_as_slow(dev, agent):
-    put_circuit(dev, "hung", settings={"slow_ms": 500})
+    put_circuit(dev, "hung", settings={"slow_call_duration": "500ms"})
     item = {"circuit": "hung", "count": 2000, "generation": 0}
     wait_until(lambda: agent.outcomes({**item, "started": True},
                                       {**item, "ok": True, "duration_ms": 1}), 60, "a baseline")

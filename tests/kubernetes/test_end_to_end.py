@@ -26,14 +26,13 @@ TRACKED = {"tracked": {"*": {"request_rate": 2}}}
 MANIFEST = {"rego_version": 1, "metadata": {"regent": {"scaling": "tracking"}}}
 TARGET_SPEC = {
     "min": MIN_REPLICAS, "max": MAX_REPLICAS, "actuator": {"agent": "n1"}, "settings": {
-        "window_s": 10, "short_window_s": 5, "windows": "off",
-        "up_replicas": MAX_REPLICAS, "up_period_s": 1, "scale_down_stabilization_s": 0,
-        "down_votes": 1, "cooldown_s": 0, "drop_s": 0, "freeze_s": 0,
-        "flap_period_s": 0, "scale_in_check": "off"}}
+        "window": "10s", "short_window": "5s", "short_window_mode": "none",
+        "scale_up": {"replicas": MAX_REPLICAS, "period": "1s"}, "scale_down": {"stabilization": 0},
+        "freeze_duration": 0, "scale_in_check": False}}
 CIRCUIT_SPEC = {
     "service": "payments", "settings": {
-        "window_s": int(10 * SLOW), "min_volume": 20, "open_ms": 1000,
-        "permits": 3, "ramp_s": 0}}
+        "window": f"{10 * SLOW:.0f}s", "min_volume": 20, "open_duration": "1s",
+        "probes": 3, "ramp_step_duration": 0}}
 
 
 class Shop:

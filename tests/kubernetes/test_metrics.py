@@ -51,7 +51,7 @@ class Workload:
     def put(self, *metrics, agent="kubernetes", **spec):
         self.fleet.regent_json("target", "put", self.key, "-", stdin=json.dumps({
             "min": 1, "max": 100, "actuator": {"agent": agent}, "metrics": metrics,
-            "settings": {"scale_down_stabilization_s": 0, "window_s": 10}, **spec}))
+            "settings": {"scale_down": {"stabilization": 0}, "window": "10s"}, **spec}))
 
     def explain(self):
         return self.fleet.regent("explain", "target", self.key, "-v").out

@@ -89,7 +89,7 @@ def test_report_beside_the_hpa(plane, namespace, fleet):
             "name": "cpu", "target": {"type": "Utilization", "averageUtilization": 50}}}])
         fleet.regent_json("target", "put", f"eu/{namespace}/deployment/{name}", "-",
                           stdin=json.dumps({"min": 4, "max": 8, "mode": "observe",
-                                            "settings": {"scale_down_stabilization_s": 0},
+                                            "settings": {"scale_down": {"stabilization": 0}},
                                             "actuator": {"agent": "n1"}, **goal}))
 
     def savings():

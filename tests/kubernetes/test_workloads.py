@@ -123,7 +123,7 @@ def test_missing_permissions_are_named(plane, fleet, namespace, target):
 
 def test_emergency_stop_leaves_manual_scaling_alone(plane, fleet, namespace, target):
     path = plane.deployment(namespace, "web", 3)
-    web = target(settings={"progress_s": 1})
+    web = target(settings={"progress_deadline": "1s"})
     web.wait_applied(3)
     fleet.regent_json("target", "pause", "--namespace", namespace)
     web.wait("emergency stop")
@@ -189,7 +189,7 @@ def test_observation_ends_with_the_watch(plane, fleet, namespace, target):
     agent = fleet.agent("proxied", "default", *plane.agent_flags(),
                         "--kubernetes-url", f"https://127.0.0.1:{proxy.port}", hook=())
     plane.deployment(namespace, "web", 2)
-    web = target(actuator={"agent": "proxied"}, settings={"observed_s": 3})
+    web = target(actuator={"agent": "proxied"}, settings={"max_observation_age": "3s"})
     web.wait_applied(2)
     proxy.close()
     web.wait("workload: APIError", "2 desired, unknown observed")
@@ -316,7 +316,7 @@ def test_rollout_with_a_ready_surge_pod_is_not_stuck(plane, fleet, namespace, ta
     path = plane.deployment(namespace, "web", 2, minReadySeconds=500)
     plane.wait_ready_replicas(path, 2)
     plane.patch(path, {"spec": {"template": {"metadata": {"annotations": {"version": "2"}}}}})
-    web = target(settings={"progress_s": 1})
+    web = target(settings={"progress_deadline": "1s"})
     web.wait("2 desired, 2 requested, 3 observed, 3 ready")
     fleet.wait_ticks("scale", 3)
     assert fleet.leader().metric(f'regent_target_stuck{{target="{web.key}"}}') == 0

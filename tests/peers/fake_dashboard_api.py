@@ -238,7 +238,7 @@ class FakeDashboardApi:
         return {"eu": {"active": 14, "since": clock("02:34"),
                        "rollout": {"version": 15, "step": "shadow", "phase": "going",
                                    "state": "running",
-                                   "release": {"shadow_s": 3600, "canary_s": 600},
+                                   "release": {"shadow": "1h", "canary": "10m"},
                                    "compared": {"periods": periods, "divergences": divergences}},
                        "versions": [
             version(15, clock("00:00"), "fewer replicas at night"),

@@ -12,8 +12,8 @@ from fleet import (FAST_ELECTION, SLOW, HttpServer, free_port, http_get, make_bu
                    wait_until, write)
 
 KEY = "eu/shop/circuit/payments"
-SPEC = (f"service: payments\nwindow_s: {10 * SLOW:.0f}\nmin_volume: 20\n"
-        "open_ms: 1000\npermits: 3\nsettings: {ramp_s: 0}\n")
+SPEC = (f"service: payments\nwindow: {10 * SLOW:.0f}s\nmin_volume: 20\n"
+        "open_duration: 1s\nprobes: 3\nsettings: {ramp_step_duration: 0}\n")
 
 
 class Envoy(peers.Envoy):

@@ -353,7 +353,7 @@ def test_project_from_init_observes_enforces_and_survives_a_deployment(nomad, pl
             return {each["ID"] for each in nomad.api("job/checkout/allocations")
                     if (each["DesiredStatus"], each["ClientStatus"]) == ("run", "running")}
 
-        apply(min=3, mode="enforce", settings={"progress_s": 1})
+        apply(min=3, mode="enforce", settings={"progress_deadline": "1s"})
         before = wait_until(lambda: len(ids := running()) == 3 and ids, WAIT_S,
                             "three allocations")
         nomad.fail("checkout")

@@ -82,7 +82,7 @@ def test_rq_goes_from_zero_to_zero_with_what_init_proposes(make_fleet):
                             "2s", hook=(), env=broker.env)
         broker.callback(kill_replicas, fleet.home)
         broker.callback(agent.kill)
-        spec["settings"]["scale_down_stabilization_s"] = 3600
+        spec["settings"]["scale_down"]["stabilization"] = "1h"
         fleet.regent_json("target", "put", key, "-", stdin=json.dumps(spec | {"mode": "enforce"}))
         long_job = hold(fleet.home, "long")
         broker.enqueue(["long"])
@@ -102,7 +102,7 @@ def test_rq_goes_from_zero_to_zero_with_what_init_proposes(make_fleet):
 
         long_job.unlink()
         wait_jobs(fleet.home, "finished", "long", "short")
-        spec["settings"]["scale_down_stabilization_s"] = 0
+        spec["settings"]["scale_down"]["stabilization"] = 0
         fleet.regent_json("target", "put", key, "-", stdin=json.dumps(spec | {"mode": "enforce"}))
         wait_until(lambda: not marked_processes(fleet.home), 120,
                    lambda: fleet.regent("explain", "target", key).out)
@@ -159,7 +159,7 @@ def test_policy_starts_workers_between_two_ticks(make_fleet):
 
         def put(name, threshold, **running):
             return fleet.regent("target", "put", f"eu/shop/worker/{name}", "-", stdin=json.dumps({
-                "min": 0, "max": 9, "replicas": 0, "settings": {"zero": "allowed"}, "metrics": [
+                "min": 0, "max": 9, "replicas": 0, "settings": {"scale_to_zero": True}, "metrics": [
                     {"name": "waiting", "query": "waiting", "per_replica": 2,
                      "activation": threshold},
                     {"name": "running", "query": "running", "running": True, **running}]}))
@@ -200,7 +200,7 @@ def test_slow_prometheus_is_polled_less_often(make_fleet):
         fleet = make_fleet(0, "--scaling-interval", "2s", "--prometheus-url",
                            f"http://127.0.0.1:{server.server_port}")
         fleet.regent_json("target", "put", "eu/shop/worker/mail", "-", stdin=json.dumps({
-            "min": 0, "max": 9, "replicas": 0, "settings": {"zero": "allowed"}, "metrics": [
+            "min": 0, "max": 9, "replicas": 0, "settings": {"scale_to_zero": True}, "metrics": [
                 {"name": "running", "query": "running", "per_replica": 1, "running": True}]}))
         wait_until(lambda: len(polls) > 1, 120, "two polls")
         first, second = sorted(polls)[:2]

@@ -358,8 +358,8 @@ def test_circuit_put_show_list_delete(dev):
     ("target", "b4/shop/deployment/web", "min: 1\nmaxx: 3\n", "max"),
     ("target", "b4/shop/deployment/web", '{"dependson": []}', "depends_on"),
     ("circuit", "b4/shop/circuit/pay", "min_volum: 3\n", "min_volume"),
-    ("circuit", "b4/shop/circuit/pay", "service: pay\nsettings: {sucesses: 3}\n",
-     "successes"),
+    ("circuit", "b4/shop/circuit/pay", "service: pay\nsettings: {probe_sucesses: 3}\n",
+     "probe_successes"),
 ])
 def test_unknown_field_is_rejected_with_suggestion(dev, kind, key, spec, suggestion):
     result = dev.regent(kind, "put", key, "-", stdin=spec)
@@ -377,7 +377,7 @@ def test_unknown_field_is_rejected_with_suggestion(dev, kind, key, spec, suggest
     ("min: 1\nmax: 2\nmode: perhaps\n", "mode"),
     ("min: 1\nmax: 2\ndepends_on: [b5/shop/deployment/web]\n",
      "b5/shop/deployment/web"),
-    ("min: 1\nmax: 2\nsettings: {window_s: 1}\n", "window_s"),
+    ("min: 1\nmax: 2\nsettings: {window: 1s}\n", "window"),
     ("- a\n- list\n", "fields"),
     ("min: [1\n", ""),
     ('{"min": 1', ""),
@@ -542,7 +542,7 @@ def test_regent_socket_variable_selects_controller(dev):
 def test_new_target_starts_at_zero_only_if_requested(dev):
     key = "b12/shop/deployment/"
     for name, spec, size in (("a", "min: 0\nmax: 5\n", 1),
-                             ("b", "min: 0\nmax: 5\nreplicas: 0\nsettings: {zero: allowed}\n", 0),
+                             ("b", "min: 0\nmax: 5\nreplicas: 0\nsettings: {scale_to_zero: true}\n", 0),
                              ("c", "min: 2\nmax: 5\n", 2)):
         result = dev.regent_json("target", "put", key + name, "-", stdin=spec)
         assert result["desired"] == size, result

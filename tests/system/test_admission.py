@@ -116,9 +116,9 @@ def test_collapse_by_a_spec_is_held_but_edits_and_overrides_are_not(fleet, tmp_p
     assert put(replicas=12).code == OK
     assert_held(put(max=1), "12 -> 1")
     assert_held(put(parameters={"n": 2}), "12 -> 2")
-    assert_held(put(settings={"max": 2, "cooldown_s": 7}), "12 -> 2", "cooldown_s 0 -> 7")
+    assert_held(put(parameters={"n": 2}, settings={"cooldown": "7s"}), "cooldown 0s -> 7s")
     for edits in ({"max": 20}, {"min": 4}, {}, {"labels": {"team": "shop"}},
-                  {"settings": {"scale_down_stabilization_s": 60}}, {"paused": {"replicas": 0}}):
+                  {"settings": {"scale_down": {"stabilization": "1m"}}}, {"paused": {"replicas": 0}}):
         result = put(**edits)
         assert result.code == OK, result
     assert put("--approve", "the shop is closed", max=1).code == OK
@@ -194,7 +194,7 @@ def test_new_circuit_is_held_only_if_known_calls_exceed_its_limits(fleet):
 
     def put(**spec):
         return run(fleet, "circuit", "put", key, "-", "--create-region",
-                   stdin={**PAY, "window_s": 120, **spec})
+                   stdin={**PAY, "window": "2m", **spec})
 
     def delete():
         assert run(fleet, "circuit", "delete", key).code == OK

@@ -427,8 +427,8 @@ def test_disconnected_agent_opens_and_closes_local_breaker(make_fleet):
     put_circuit(fleet, "b1")
     folder = make_bundle(os.path.join(fleet.home, "b1"), data={
         "regent": {"circuits": {"shop/circuit/pay": {
-            "trip_failures": 0, "permits": 2, "probe_ms": 60000,
-            "open_ms": 1000, "jitter": 0}}}})
+            "trip_failures": 0, "probes": 2, "probe_timeout": "1m",
+            "open_duration": "1s", "jitter_percent": 0}}}})
     fleet.regent_json("bundle", "push", folder, "--region", "b1")
     agent = fleet.agent("b1-1", "b1", "--on-disconnect", "local",
                         "--controller-timeout", "500", "--disconnect-grace-period", "0")
@@ -472,8 +472,8 @@ def test_disconnected_agent_opens_and_closes_local_breaker(make_fleet):
 
 def test_agent_scoped_circuit_opens_only_on_failing_agent(fleet):
     put_circuit(fleet, "c1", spec=json.dumps({
-        "service": "pay", "scope": "agent", "open_ms": 60000,
-        "settings": {"jitter": 0, "trip_failures": 0}}))
+        "service": "pay", "scope": "agent", "open_duration": "1m",
+        "settings": {"jitter_percent": 0, "trip_failures": 0}}))
     failing, healthy = (fleet.agent(f"c1-{n}", "c1") for n in (1, 2))
     for agent in (failing, healthy):
         wait_allow(agent, True)
@@ -503,8 +503,8 @@ def test_policy_opens_local_breaker(fleet):
         manifest={"metadata": {"regent": {"circuit": "strict"}}})
     fleet.regent_json("bundle", "push", folder, "--region", "c2")
     put_circuit(fleet, "c2", spec=json.dumps({
-        "service": "pay", "scope": "agent", "open_ms": 60000,
-        "settings": {"jitter": 0, "trip_failures": 0}}))
+        "service": "pay", "scope": "agent", "open_duration": "1m",
+        "settings": {"jitter_percent": 0, "trip_failures": 0}}))
     failing, healthy = (fleet.agent(f"c2-{n}", "c2") for n in (1, 2))
     for agent in (failing, healthy):
         wait_allow(agent, True)
@@ -561,7 +561,7 @@ def test_agents_trip_before_the_fleet_opens_and_recovers(fleet):
     """The region has no bundle, and the calls stay far below `min_volume`."""
     key = circuit_key("c3")
     put_circuit(fleet, "c3", spec=json.dumps({
-        "service": "pay", "open_ms": 1000, "min_volume": 1000000}))
+        "service": "pay", "open_duration": "1s", "min_volume": 1000000}))
     first, second, idle = agents = [fleet.agent(f"c3-{n}", "c3") for n in (1, 2, 3)]
     wait_until(lambda: all(agent.peek("pay") for agent in agents), 30, "the agents are in sync")
 

@@ -50,10 +50,10 @@ class Region:
         return self.ok("bundle", "show")["version"]
 
 
-def build(fleet, key=None, *flags, release=None):
+def build(fleet, key=None, *flags, rollout=None):
     folder = tempfile.mkdtemp(dir=fleet.home)
     write(folder, "scaling.rego", "package scaling\n\ndesired_replicas := 2\n")
-    write(folder, "data.json", json.dumps({"regent": {"release": release}} if release else {}))
+    write(folder, "data.json", json.dumps({"regent": {"rollout": rollout}} if rollout else {}))
     if key:
         flags += ("--signing-key", f"{fleet.home}/{key}.pem", "--signing-alg", "EdDSA")
     result = run_regent("build", "-b", folder, "-o", f"{folder}.tar.gz", *flags)
@@ -141,7 +141,7 @@ def test_rollout_stops_when_its_key_is_deleted(fleet):
     region.add_target()
     region.trust("old")
     region.trust("new")
-    region.push(build(fleet, "new", release={"replay_s": 0, "shadow_s": 5, "canary_s": 3600}))
+    region.push(build(fleet, "new", rollout={"replay": 0, "shadow": "5s", "canary": "1h"}))
     region.push(build(fleet, "old"))
     region.ok("bundle", "rollback")  # This only aborts the rollout.
     with wire.Admin(fleet.any().socket, seconds=30 * SLOW) as session:

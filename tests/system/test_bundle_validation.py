@@ -122,8 +122,8 @@ def test_package_outside_roots_is_rejected(dev, active_bundle, tmp_path):
 
 
 @pytest.mark.parametrize("settings, expected_error", [
-    ({"targets": {"window_s": 1}}, "data.regent"),
-    ({"settings": {"window_s": 5}}, "data.regent"),
+    ({"targets": {"window": "1s"}}, "data.regent"),
+    ({"settings": {"window": "5s"}}, "data.regent"),
     ({"no_such_thing": 1}, "data.regent"),
     ([1, 2], "data.regent"),
 ])

@@ -297,8 +297,8 @@ open := input.metrics.error_rate > 0.1
 allow if input.request.role in data.external.trusted
 """
 CIRCUIT = "a1/shop/circuit/mail"
-LONG_OPEN_SPEC = ("service: mail\nwindow_s: 10\nmin_volume: 20\nopen_ms: 600000\n"
-                  "max_open_ms: 600000\nsettings: {trip_failures: 0}\n")
+LONG_OPEN_SPEC = ("service: mail\nwindow: 10s\nmin_volume: 20\nopen_duration: 10m\n"
+                  "max_open_duration: 10m\nsettings: {trip_failures: 0}\n")
 
 
 def allows(agent, role):

@@ -13,9 +13,8 @@ import pytest
 from conftest import running_fleet
 from fleet import OK, POLICIES, FAST_ELECTION, HttpServer, make_bundle, wait_until, write
 
-SETTINGS = {"window_s": 10, "short_window_s": 5, "scale_down_stabilization_s": 0,
-            "cooldown_s": 0, "drop_s": 0, "up_replicas": 1, "up_percent": 0,
-            "up_period_s": 1, "min_samples": 1}
+SETTINGS = {"window": "10s", "short_window": "5s", "scale_down": {"stabilization": 0},
+            "scale_up": {"replicas": 1, "period": "1s"}}
 AGENTS = 4
 
 
@@ -117,7 +116,8 @@ def test_group_shares_its_maximum_by_priority(fleet, tmp_path):
 
     def put_member(key, want, **group):
         put(fleet, "target", key, min=2, max=20, replicas=2, labels={"want": str(want)},
-            group={"name": "db", "max": 12, **group}, settings=dict(SETTINGS, up_replicas=20))
+            group={"name": "db", "max": 12, **group},
+            settings=dict(SETTINGS, scale_up={"replicas": 20, "period": "1s"}))
 
     def sizes():
         return [fleet.regent_json("target", "show", key)["desired"] for key in (low, high)]
@@ -165,7 +165,7 @@ def test_rollback_drops_in_flight_decisions(fleet, tmp_path):
         push(fleet, folder, "r1", *(["--no-activate"] if version == 2 else []))
     for key in keys:
         put(fleet, "target", key, min=1, max=9, service="web",
-            settings=dict(SETTINGS, up_replicas=10))
+            settings=dict(SETTINGS, scale_up={"replicas": 10, "period": "1s"}))
     activations = [(fleet.regent_json("bundle", "show", "--region",
                                       "r1")["activation"], 1)]
     rng = random.Random(1)
@@ -205,8 +205,8 @@ def test_rollback_drops_in_flight_decisions(fleet, tmp_path):
 
 def test_forced_closed_circuit_ignores_policy(fleet, tmp_path):
     always_open(fleet, tmp_path, "r2")
-    circuit = Circuit(fleet, "r2", min_volume=20, open_ms=100,
-                      max_open_ms=100)
+    circuit = Circuit(fleet, "r2", min_volume=20, open_duration="100ms",
+                      max_open_duration="100ms")
     with Traffic(circuit.agents, [BAD]):
         wait_until(lambda: circuit.row()["opens"] > 0, 60, "the policy opens the circuit")
         fleet.regent_json("circuit", "force", circuit.key, "closed")
@@ -235,8 +235,8 @@ def test_queue_depth_from_two_agents_scales_target(fleet, tmp_path):
     key = "g1/shop/deployment/mailer"
     put(fleet, "target", key, min=1, max=20, replicas=1,
         actuator={"agent": "g1-1"}, gauges={"queue_depth": "sum"},
-        settings=dict(SETTINGS, windows="off", up_replicas=20, down_votes=1,
-                      flap_period_s=0, scale_in_check="off"))
+        settings=dict(SETTINGS, short_window_mode="none", scale_up={"replicas": 20, "period": "1s"},
+                      scale_in_check=False))
     server = HttpServer("text/plain")
     config = write(str(tmp_path), "agent.yaml", json.dumps({"sources": {
         "scrape": [{"url": f"http://127.0.0.1:{server.port}/metrics",
@@ -277,7 +277,7 @@ class Circuit:
     def __init__(self, fleet, region, zones=("",) * AGENTS, **spec):
         self.fleet, self.region = fleet, region
         self.key = f"{region}/shop/circuit/pay"
-        put(fleet, "circuit", self.key, service="pay", window_s=10, **spec)
+        put(fleet, "circuit", self.key, service="pay", window="10s", **spec)
         self.agents = [
             fleet.agent(f"{region}-{n}", region,
                         *(("--labels", f"zone={zone}") if zone else ()))
@@ -309,10 +309,10 @@ GOOD = {"circuit": "pay", "ok": True}
 def test_circuit_below_min_volume_stays_closed(fleet, tmp_path):
     """Below min_volume, a circuit stays closed regardless of the policy."""
     always_open(fleet, tmp_path, "i1")
-    busy = Circuit(fleet, "i1", min_volume=100, open_ms=60000)
+    busy = Circuit(fleet, "i1", min_volume=100, open_duration="1m")
     for name in ("idle", "few"):
         put(fleet, "circuit", f"i1/shop/circuit/{name}", service=name,
-            window_s=10, min_volume=100, settings={"trip_failures": 0})
+            window="10s", min_volume=100, settings={"trip_failures": 0})
     for agent in busy.agents:
         wait_until(lambda a=agent: a.circuit("few").get("allow"), 30,
                    "the agent is in sync")
@@ -330,7 +330,7 @@ def test_circuit_below_min_volume_stays_closed(fleet, tmp_path):
 
 def test_threshold_outage_is_logged_and_listed_as_one_incident(fleet):
     circuit = Circuit(fleet, "th1", strategy="threshold", error_percent=20, min_volume=20,
-                      open_ms=100, max_open_ms=100, settings={"trip_failures": 0})
+                      open_duration="100ms", max_open_duration="100ms", settings={"trip_failures": 0})
     cause = r"closed -> open: error rate [\d.]+% > 20% \(\d+ calls in \d+ s, \d of \d agents\)"
     with Traffic(circuit.agents, [BAD]):
         wait_until(lambda: circuit.row().get("status", {}).get("incident", {})
@@ -347,7 +347,7 @@ def test_trips_and_surges_are_decided_without_ticks(make_fleet):
     fleet = make_fleet(1, "--scaling-interval", "4000", "--circuit-interval", "60000")
     put(fleet, "circuit", "eu/shop/circuit/pay", service="pay", min_volume=10**9)
     put(fleet, "target", "eu/shop/deployment/web", min=1, max=1000, service="shop",
-        actuator={"agent": "n1"}, settings={"window_s": 3600, "scale_down_stabilization_s": 3600},
+        actuator={"agent": "n1"}, settings={"window": "1h", "scale_down": {"stabilization": "1h"}},
         metrics=[{"name": "queue_depth", "per_replica": 100}])
     agent = fleet.agent("n1", "eu")
     agent.observe(1)
@@ -394,7 +394,7 @@ def test_threshold_with_agent_scope_needs_no_policy(fleet):
 
 def test_circuit_reacts_only_with_quorum_of_agents(fleet, tmp_path):
     open_on_errors(fleet, tmp_path, "q1")
-    circuit = Circuit(fleet, "q1", min_volume=50, open_ms=60000)
+    circuit = Circuit(fleet, "q1", min_volume=50, open_duration="1m")
     failing, second, *healthy = circuit.agents
     with Traffic([failing], [BAD]), Traffic(healthy, [GOOD]), \
             Traffic([second], [GOOD]) as second_traffic:
@@ -410,7 +410,7 @@ def test_circuit_reacts_only_with_quorum_of_agents(fleet, tmp_path):
 def test_zone_scoped_circuit_opens_only_in_failing_zone(fleet, tmp_path):
     open_on_errors(fleet, tmp_path, "z1")
     circuit = Circuit(fleet, "z1", zones=("a", "a", "b", "b", ""),
-                      min_volume=50, open_ms=60000, scope="zone")
+                      min_volume=50, open_duration="1m", scope="zone")
     bad, good = circuit.agents[:2], circuit.agents[2:]
     with Traffic(bad, [BAD]), Traffic(good, [GOOD] * 4):
         wait_until(lambda: circuit.row().get("zones", {}).get("a", {}).get("state")
@@ -427,7 +427,7 @@ def test_zone_scoped_circuit_opens_only_in_failing_zone(fleet, tmp_path):
     text = fleet.leader().regent("explain", "circuit", circuit.key, "-v").out
     assert "zone a: open since " in text, text
     # Per-zone state is dropped when the scope is no longer zone.
-    put(fleet, "circuit", circuit.key, service="pay", window_s=10,
+    put(fleet, "circuit", circuit.key, service="pay", window="10s",
         settings={"trip_failures": 0})
     for agent in bad:
         wait_until(lambda a=agent: a.circuit("pay")["allow"], 30, "the agents allow calls")
@@ -486,7 +486,7 @@ class Callers:
 
 def test_observed_circuit_opens_without_denying(fleet, tmp_path):
     open_on_errors(fleet, tmp_path, "s1")
-    circuit = Circuit(fleet, "s1", zones=("",), min_volume=50, open_ms=60000,
+    circuit = Circuit(fleet, "s1", zones=("",), min_volume=50, open_duration="1m",
                       mode="observe")
     agent = circuit.agents[0]
     wait_until(lambda: agent.circuit("pay"), 30, "the agent knows the circuit")
@@ -503,7 +503,7 @@ def test_observed_circuit_opens_without_denying(fleet, tmp_path):
 
 def test_ineffective_shedding_is_audited_and_explained(fleet, tmp_path):
     open_on_errors(fleet, tmp_path, "v1")
-    circuit = Circuit(fleet, "v1", min_volume=50, open_ms=1000)
+    circuit = Circuit(fleet, "v1", min_volume=50, open_duration="1s")
 
     def audit_entries():
         return [row for row in fleet.leader().regent_json("audit", "list")
@@ -524,10 +524,10 @@ def test_ineffective_shedding_is_audited_and_explained(fleet, tmp_path):
 def test_half_open_circuit_limits_probes_under_load(fleet, tmp_path):
     permits = 6
     open_on_errors(fleet, tmp_path, "h1")
-    circuit = Circuit(fleet, "h1", min_volume=50, open_ms=1000,
-                      max_open_ms=2000, permits=permits,
-                      settings={"successes": 4, "probe_ms": 60000, "ramp_s": 0,
-                                "jitter": 0, "trip_failures": 0})
+    circuit = Circuit(fleet, "h1", min_volume=50, open_duration="1s",
+                      max_open_duration="2s", probes=permits,
+                      settings={"probe_successes": 4, "probe_timeout": "1m", "ramp_step_duration": 0,
+                                "jitter_percent": 0, "trip_failures": 0})
     # The circuit is open for only a second, so poll the counter instead of the state.
     with Traffic(circuit.agents, [BAD]):
         wait_until(lambda: circuit.row()["opens"] > 0, 60, "the circuit opens")

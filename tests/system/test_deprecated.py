@@ -56,24 +56,6 @@ def test_old_key_is_accepted_and_logged(daemon, old, new, in_file, tmp_path):
         ("warn", old, new)
 
 
-def test_old_settings_and_durations_with_units_are_accepted(make_fleet):
-    fleet = make_fleet(0)
-    for old, new in aliases("SETTING"):
-        kind = "circuit" if new == "max_ejection_percent" else "target"
-        key = f"eu/shop/{'circuit' if kind == 'circuit' else 'deployment'}/web"
-        value = "on" if old == "what_if" else \
-            "5m" if old.endswith("_s") else 5
-        bounds = {"min": 1, "max": 5} if kind == "target" else {"service": "web"}
-        for name in old, new:
-            spec = {**bounds, "settings": {name: value}}
-            result = fleet.regent(kind, "put", key, "-", stdin=json.dumps(spec))
-            assert result.code == OK, result
-        fleet.any().wait_log(f"name={old} replacement={new}")
-        spec = {**bounds, "settings": {old: value, new: value}}
-        result = fleet.regent(kind, "put", key, "-", stdin=json.dumps(spec))
-        assert result.code == REFUSED and "set only one" in result.err, result
-
-
 def test_old_and_new_key_in_one_file_are_rejected(tmp_path):
     config = tmp_path / "config.yaml"
     config.write_text("data-dir: /a\ndirectory: /b\n")

@@ -32,7 +32,7 @@ def start_workload(fleet, region, *options):
     base = os.path.join(fleet.home, region)
     write(fleet.home, region + ".observed", '{"replicas": 4}')
     key = put(fleet, "target", f"{region}/shop/deployment/web", min=2, max=20,
-              actuator={"agent": region}, settings={"progress_s": 1})
+              actuator={"agent": region}, settings={"progress_deadline": "1s"})
     agent = fleet.agent(region, region, *options,
                         hook=("/bin/sh", "-c", HOOK, base + ".hook-log", base + ".observed"))
     wait_until(agent.hook_calls, 60, "the agent applies the observed size")
@@ -62,7 +62,7 @@ def test_sizes_freeze_and_continue_from_the_live_size(fleet):
     wait_delivered(agent, fleet.regent_json("target", "pause", "--all", "--note", "incident 42"))
     calls = agent.hook_calls()
     agent.observe(9)
-    put(fleet, "target", key, min=6, max=20, actuator={"agent": "e1"}, settings={"progress_s": 1})
+    put(fleet, "target", key, min=6, max=20, actuator={"agent": "e1"}, settings={"progress_deadline": "1s"})
     for command in ("status",), ("explain", "target", key):
         text = fleet.regent(*command).out
         assert "incident 42" in text and "regent target resume --all" in text, text
@@ -149,7 +149,7 @@ def test_agent_that_misses_the_stop_changes_no_size(make_fleet):
     fleet = make_fleet(0, "--scaling-interval", "1000")
     write(fleet.home, "e8.observed", '{"replicas": 4}')
     put(fleet, "target", "e8/shop/deployment/web", min=2, max=20, actuator={"agent": "e8"},
-        settings={"progress_s": 1})
+        settings={"progress_deadline": "1s"})
     agent = fleet.agent("e8", "e8", proxied="/feed")
     wait_until(agent.hook_calls, 60, "the agent applies the observed size")
     for proxy in agent.proxies.values():
@@ -164,7 +164,7 @@ def test_agent_that_misses_the_stop_changes_no_size(make_fleet):
 
 def test_all_calls_pass_and_forced_circuit_returns(fleet):
     forced = put(fleet, "circuit", "e4/shop/circuit/pay", service="pay", max_concurrency=1)
-    tripped = put(fleet, "circuit", "e4/shop/circuit/search", service="search", open_ms=600000,
+    tripped = put(fleet, "circuit", "e4/shop/circuit/search", service="search", open_duration="10m",
                   strategy="threshold")
     agent = fleet.agent("e4", "e4", hook=())
     fleet.regent_json("circuit", "force", forced, "open")

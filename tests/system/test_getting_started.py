@@ -336,10 +336,10 @@ def test_init_proposes_workers_for_each_queue(project):
             for name, count in {"rq": 4, "celery": 4, "sidekiq": 8, "unacked": 4}.items():
                 wait_metrics(client, name, lambda m: m.get("stalled") == count)
     targets = yaml.safe_load((project / "targets.yaml").read_text())["targets"]
-    assert {key: (spec["mode"], spec["min"], spec["settings"]["zero"],
+    assert {key: (spec["mode"], spec["min"], spec["settings"]["scale_to_zero"],
                   spec["settings"]["fallback_replicas"]) for key, spec in targets.items()} == {
         f"local/shop/worker/{name}": (
-            "observe", int(name in ("celery", "stopped", "silent")), "allowed", 1)
+            "observe", int(name in ("celery", "stopped", "silent")), True, 1)
         for name in (*running_jobs, "later", "retried")}
     commented = (project / "regent-agent.yaml").read_text().rpartition("#pools:")[2]
     pools = yaml.safe_load(commented.replace("\n#", "\n"))

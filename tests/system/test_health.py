@@ -49,7 +49,7 @@ def test_faults_are_named_until_they_are_fixed(make_fleet, tmp_path, request):
     put("zero", min=0, mode="observe", actuator={"agent": "n3"}, queries={"request_rate": "sum("})
     put("slow", mode="observe", slo={"p99_latency": "100ms"})
     c.regent_json("circuit", "put", "eu/shop/circuit/pay", "-",
-                  stdin="service: pay\nmode: observe\nwindow_s: 10\n")
+                  stdin="service: pay\nmode: observe\nwindow: 10s\n")
     c.regent_json("circuit", "put", "eu/shop/circuit/idle", "-", stdin="service: idle\n")
     expected = {("hook", "actuator_failing"): "exit status 3: no capacity",
                 ("hookless", "actuator_missing"): "n2 has no scale hook",

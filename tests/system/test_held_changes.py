@@ -10,7 +10,7 @@ SIZE = "desired_replicas := data.external.sizes.web"
 BY_CPU = ("desired_replicas := ceil(input.current_replicas * input.metrics.cpu_avg * 24 / "
           "data.external.sizes.web)")
 SPEC = {"min": 1, "max": 60, "replicas": 12,
-        "settings": {"scale_down_stabilization_s": 0, "window_s": 10, "drop_s": 0}}
+        "settings": {"scale_down": {"stabilization": 0}, "window": "10s", "traffic_drop_cooldown": 0}}
 
 
 @pytest.fixture(scope="module")
@@ -74,7 +74,7 @@ def test_collapse_is_held_then_approved_and_rolled_back(fleet, tmp_path):
     region = Region(fleet, tmp_path, "put")
     agent = fleet.agent("put-1", "put")
     fleet.regent_json("target", "put", region.key, "-", stdin=json.dumps(
-        {**SPEC, "settings": {**SPEC["settings"], "scale_up_stabilization_s": 600}}))
+        {**SPEC, "settings": {**SPEC["settings"], "scale_up": {"stabilization": "10m"}}}))
     trial = region.put(2, "--dry-run").json()["trial"]
     assert trial["verdict"] == "failed" and trial["differs"][0]["then"] == "2"
     assert region.put(2, "--strict").code == REFUSED
@@ -147,7 +147,7 @@ def test_harm_that_only_load_would_show_is_held(fleet, tmp_path):
 def test_scale_in_is_held_while_the_leader_has_no_metrics(fleet, tmp_path):
     region = Region(fleet, tmp_path, "cold", BY_CPU)
     fleet.regent_json("target", "put", region.key, "-",
-                      stdin=json.dumps({**SPEC, "settings": {"window_s": 3600}}))
+                      stdin=json.dumps({**SPEC, "settings": {"window": "1h"}}))
     assert_held(region.put(14), "no metrics yet")
 
 
@@ -196,9 +196,12 @@ def test_polled_collapse_is_held_and_rollback_lasts(fleet, source, tmp_path):
 
 
 def test_polled_bundle_with_harmful_settings_is_held(fleet, source, tmp_path):
-    region = Region(fleet, tmp_path, "bundle")
-    write(region.folder, "data.json", '{"regent": {"targets": {"*": {"max": 1}}}}')
-    assert "12 -> 1" in region.push(SIZE, "--dry-run").err
+    one = "desired_replicas := 1"
+    write(str(tmp_path / "bundle"), "data.json",
+          '{"regent": {"targets": {"*": {"schedule": [{"min": 12}]}}}}')
+    region = Region(fleet, tmp_path, "bundle", one)
+    write(region.folder, "data.json", '{"regent": {}}')
+    assert "12 -> 1" in region.push(one, "--dry-run").err
     assert run_regent("build", "-b", region.folder, "-o", str(tmp_path / "b.tar.gz")).code == OK
     source.body = (tmp_path / "b.tar.gz").read_bytes()
     fleet.regent_json("bundle", "source", "set", source.url, "--region", "bundle")

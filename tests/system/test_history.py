@@ -23,8 +23,7 @@ desired_replicas := 2 + (floor(time.now_ns() / 2000000000) % 5)
 """
 SPEC = """min: 1
 max: 9
-settings: {scale_down_stabilization_s: 0, down_votes: 1, cooldown_s: 0, flap_period_s: 0,
-  min_samples: 1}
+settings: {scale_down: {stabilization: 0}}
 """
 
 

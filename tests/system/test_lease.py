@@ -300,7 +300,7 @@ class Platform:
     def put(self, agent_id, **spec):
         self.fleet.regent_json("target", "put", self.key, "-", stdin=json.dumps(
             {"min": 1, "max": 50, "hook_ms": 3000, "actuator": {"agent": agent_id},
-             "settings": {"progress_s": 1}, **spec}))
+             "settings": {"progress_deadline": "1s"}, **spec}))
 
     def set_size(self, size):
         os.replace(write(self.fleet.home, "size.new", json.dumps({"replicas": size})), self.path)

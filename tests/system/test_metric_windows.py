@@ -225,8 +225,8 @@ def test_failed_scrape_is_shown_and_blocks_scale_in(make_fleet, tmp_path):
     assert fleet.regent("bundle", "push", str(tmp_path), "--region", "eu").code == OK
     fleet.regent_json("target", "put", KEY, "-", stdin=json.dumps({
         "min": 1, "max": 20, "replicas": 1, "settings": {
-            "window_s": 10, "scale_down_stabilization_s": 0, "cooldown_s": 0,
-            "drop_s": 0, "scale_in_check": "off"}}))
+            "window": "10s", "scale_down": {"stabilization": 0}, "cooldown": 0,
+            "traffic_drop_cooldown": 0, "scale_in_check": False}}))
     exporter, socket_path = HttpServer("text/plain"), str(tmp_path / "statsd")
     exporter.body = b"# TYPE calls counter\ncalls 0\n"
     fleet.agent("a1", "eu", "--config", write(str(tmp_path), "agent.yaml", json.dumps({

@@ -21,8 +21,7 @@ for line in sys.stdin:
                                 for query in request["queries"]]}
     print(json.dumps({"id": request["id"], **response}), flush=True)
 """
-NO_DELAYS = {"zero": "allowed", "scale_down_stabilization_s": 0, "cooldown_s": 0,
-             "flap_period_s": 0, "down_votes": 1}
+NO_DELAYS = {"scale_to_zero": True, "scale_down": {"stabilization": 0}}
 
 
 @pytest.fixture(scope="module")

@@ -280,7 +280,7 @@ def test_random_faults_never_cause_a_wrong_write(cloud):
     committed = {name: [1] for name in names}
     for name in names:
         cloud.resize(name, 1)
-        cloud.put(name, settings={"progress_s": 2})
+        cloud.put(name, settings={"progress_deadline": "2s"})
         cloud.set(name, 1)
     cloud.start("--hook-timeout", str(int(1500 * SLOW)))
     cloud.wait_explained("d", "scaling to 1 replicas: ok")

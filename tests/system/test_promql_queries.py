@@ -19,7 +19,7 @@ POLICY = """package scaling
 desired_replicas := ceil(input.metrics.queue_depth / 10)
 """
 # Disable the scale-in delays, so that tests need not wait.
-DATA = {"regent": {"targets": {"*": {"scale_down_stabilization_s": 0, "cooldown_s": 0}}}}
+DATA = {"regent": {"targets": {"*": {"scale_down": {"stabilization": 0}, "cooldown": 0}}}}
 CONFIG = """global: {scrape_interval: 1s, scrape_timeout: 1s}
 scrape_configs:
   - job_name: app
@@ -126,7 +126,7 @@ def test_explain_summary_names_the_limit_on_every_member(fleet):
     def expect(wanted, pattern, low=1, high=6):
         fleet.regent_json("target", "put", key, "-", stdin=json.dumps({
             "min": low, "max": high, "replicas": 4, "queries": {"queue_depth": f"vector({wanted}0)"},
-            "settings": {"scale_down_stabilization_s": 1200}}))
+            "settings": {"scale_down": {"stabilization": "20m"}}}))
         for controller in fleet.controllers.values():
             def text():
                 return controller.regent("explain", "target", key).out

@@ -94,7 +94,7 @@ test_tolerance_and_reservation if {
 
 def test_bundle_of_settings_alone_is_accepted(dev, tmp_path):
     write(str(tmp_path), "data.json",
-          json.dumps({"regent": {"targets": {"*": {"cooldown_s": 30}}}}))
+          json.dumps({"regent": {"targets": {"*": {"cooldown": "30s"}}}}))
     result = dev.regent("bundle", "push", str(tmp_path), "--region", "us")
     assert result.code == 0, result
 
@@ -133,7 +133,7 @@ calm if input.window.short.metrics.queue_depth < 5
 # Unusual values for every data key. A region's data must not break a policy's own tests.
 UNUSUAL_DATA = {
     "thresholds": {"latency_ms": 5, "error_rate": 0.9, "max_replicas": 3,
-                   "business_hours": {"zone": "Asia/Tokyo", "from": 0,
+                   "business_hours": {"time_zone": "Asia/Tokyo", "from": 0,
                                       "to": 23, "min": 7}},
     "tracked": {"*": {"cpu": 0.1, "latency_ms": 3}, "web": {"cpu": 9}},
     "slo": {"*": {"objective": 0.5, "fast": 1, "low": 0.9}},
@@ -143,8 +143,8 @@ UNUSUAL_DATA = {
     "steps": [{"after_s": 0, "priority": 9}],
     "external": {"calendar": {"holidays": ["2025-03-14"]},
                  "services": {"degraded": ["payments", "x"]}},
-    "regent": {"targets": {"*": {"scale_down_stabilization_s": 0}},
-               "circuits": {"*": {"permits": 1, "ramp_s": 60}}},
+    "regent": {"targets": {"*": {"scale_down": {"stabilization": 0}}},
+               "circuits": {"*": {"probes": 1, "ramp_step_duration": "1m"}}},
 }
 
 

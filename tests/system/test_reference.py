@@ -48,7 +48,8 @@ def shell_blocks(markdown):
     ("manifest", "opa/bundle/manifest.def", r"^(?:KEY|ENTRY)\((\w+), "),
     ("target", "storage/state/spec.def", r'^(?:SPEC|CHOICE)\(TARGET, "(\w+)"'),
     ("circuit", "storage/state/spec.def", r'^(?:SPEC|CHOICE)\(CIRCUIT, "(\w+)"'),
-    ("settings", "decision/settings/settings.def", r"^(?:TARGET|CIRCUIT)\w*\((\w+),"),
+    ("settings", "decision/settings/settings.def", r'^(?:TARGET|CIRCUIT)\w*\(\w+, "([\w.]+)"'),
+    ("settings", "api/row/rollout_rules.def", r"^RULE\w*\((\w+),"),
     ("settings", "decision/scaling/guard.def", r"^GUARD\((\w+),"),
     ("sources", "metrics/collect/config_keys.h", r"^\tFIELD\((\w+),"),
     ("sources", "metrics/collect/signal_types.def", r'^X\(\w+, "(\w+)"'),
@@ -119,8 +120,8 @@ def test_search_shows_the_best_section_first(query, topic):
 
 
 def test_search_shows_only_the_matching_rows_of_a_long_table():
-    text = help_text("decay_s")
-    assert "circuits.NAME.decay_s" in text and "circuits.NAME.jitter" not in text
+    text = help_text("probe_timeout")
+    assert "probe_timeout (duration" in text and "jitter_percent" not in text
 
 
 def test_search_without_a_match_is_a_usage_error():
@@ -302,8 +303,8 @@ SPECS = [("target", {**TARGET, **more}) for more in [
     {"slo": {"p99_latency": "500ms", "budget": "0.1%"}}, {"slo": {"p99_latency": 500}},
     {"slo": {"p99_latency": "500ms", "budget": 1}}, {"slo": {"budget": "1%"}},
     {"parameters": {"tier": [1, {"a": None}]}}, {"parameters": []}, {"slo": None},
-    {"hook_ms": 99}, {"settings": {"scale_down_stabilization_s": 60}},
-    {"settings": {"down_window": 60}}, {"settings": {"prefer": "speed"}},
+    {"hook_ms": 99}, {"settings": {"scale_down": {"stabilization": "1m"}}},
+    {"settings": {"down_window": 60}}, {"settings": {"emulate": "speed"}},
     {"paused": True}, {"paused": "true"}, {"paused": False}, {"paused": {}}, {"paused": 3},
     *({"paused": {"replicas": n}} for n in (0, -1, 100001)),
     *({"metrics": [{**source, **target}]} for source in [
@@ -321,8 +322,8 @@ SPECS = [("target", {**TARGET, **more}) for more in [
     {"mode": "shadow"}, {"mode": "observe"}, {"service": "a b"}, {"service": ""},
     {"timeout": "1.5s"}, {"timeout": 5}, {"timeout": "5"},
     *({"retries": {"max": 1, "backoff": backoff}} for backoff in (0, 5, "5ms")),
-    {"min_volume": 0}, {"permits": 10}, {"settings": {"slow_ms": 100}},
-    {"settings": {"slow_ms": -1}}, {"settings": {"scale_down_stabilization_s": 1}}, {"min": 1},
+    {"min_volume": 0}, {"probes": 10}, {"settings": {"slow_call_duration": "100ms"}},
+    {"settings": {"slow_call_duration": 5}}, {"settings": {"scale_down": {"stabilization": "1s"}}}, {"min": 1},
 ]] + [("circuit", {})]
 
 

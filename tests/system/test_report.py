@@ -53,7 +53,7 @@ def observing_fleet(tmp_path_factory):
                 "min": 1, "max": 20, "actuator": {"agent": "n1"},
                 "mode": "enforce" if name == "enforced" else "observe",
                 "metrics": [{"name": "depth", "per_replica": 10}],
-                "settings": {"window_s": 10, "scale_down_stabilization_s": 0}}))
+                "settings": {"window": "10s", "scale_down": {"stabilization": 0}}}))
         stop = threading.Event()
         sender = threading.Thread(target=send_signals,
                                   args=(fleet.agent("n1", "eu", hook=()), stop))

@@ -10,7 +10,7 @@ from conftest import running_fleet
 from fleet import OK, REFUSED, http_get, make_bundle, wait_until
 
 KEYS = [f"eu/shop/deployment/t{i}" for i in range(6)]
-RULES = {"shadow_s": 4, "canary_s": 6, "canary": ["shop/deployment/t0"]}
+RULES = {"shadow": "4s", "canary": "6s", "canary_objects": ["shop/deployment/t0"]}
 
 
 @pytest.fixture(scope="module")
@@ -23,7 +23,7 @@ def fleet(tmp_path_factory):
                                 stdin="min: 1\nmax: 20\nreplicas: 4\n")
         # The first version is activated immediately. Its rollout rules apply to the
         # next.
-        assert push(started, 4, replay_s=0)["activation"]
+        assert push(started, 4, replay=0)["activation"]
         yield started
 
 
@@ -31,7 +31,7 @@ def push(fleet, replicas, **rules):
     bundle = make_bundle(fleet.folder, {
         "scaling/scaling.rego":
             f"package scaling\ndesired_replicas := {replicas}\n"},
-        {"regent": {"release": {**RULES, **rules}}})
+        {"regent": {"rollout": {**RULES, **rules}}})
     test = os.path.join(bundle, "scaling", "scaling_test.rego")
     if os.path.exists(test):
         os.remove(test)

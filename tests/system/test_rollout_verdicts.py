@@ -15,11 +15,11 @@ SMALLER = "desired_replicas := 7"
 CART = 'desired_replicas := %d if input.deployment == "cart"\nelse := 10'
 BY_LOAD = "desired_replicas := max([10, ceil(input.metrics.request_rate / 20)])"
 OPEN = "open := input.metrics.error_rate > 0.2"
-FAST = {"window_s": 10, "short_window_s": 5, "scale_down_stabilization_s": 0}
+FAST = {"window": "10s", "short_window": "5s", "scale_down": {"stabilization": 0}}
 # A step that must fail is endless, so that a stall cannot let it pass.
-SHADOW = {"shadow_s": 3600}
-CANARY = {"shadow_s": 10, "canary_s": 3600}
-SHORT = {"shadow_s": 10, "canary_s": 10}
+SHADOW = {"shadow": "1h"}
+CANARY = {"shadow": "10s", "canary": "1h"}
+SHORT = {"shadow": "10s", "canary": "10s"}
 
 
 @dataclasses.dataclass
@@ -34,19 +34,20 @@ class Case:
 
 
 CASES = {
-    "max": Case(SHADOW, {"settings": {"max": 1}}, "failed"),
+    "no-floor": Case(SHADOW, {"settings": {}}, "failed", "10 -> 1", baseline={
+        "scaling": "desired_replicas := 1", "settings": {"schedule": [{"min": 10}]}}),
     "one-target": Case(SHADOW, {"scaling": CART % 1}, "failed", "cart"),
     "one-circuit": Case(SHADOW, {"breaker": 'open if input.service == "pay"\n'
                                  "else := input.metrics.error_rate > 0.2"}, "failed", "pay"),
     "timeout": Case(SHADOW, {"timeout": 2}, "failed", "timeout 2s -> 2ms"),
-    "never-up": Case(SHADOW, {"settings": {"up_select": "disabled"}}, "failed",
+    "never-up": Case(SHADOW, {"settings": {"scale_up": {"select": "disabled"}}}, "failed",
                      baseline={"scaling": BY_LOAD}),
     "never-open": Case(SHADOW, {"breaker": "open := false"}, "failed", "stress test"),
     "open-at-peak": Case(SHADOW, {"breaker": "open if input.metrics.request_rate > 150\n"
                                   "else := input.metrics.error_rate > 0.2"}, "failed"),
     "no-traffic": Case(SHORT, {"scaling": SMALLER}, "inconclusive", "reports any load",
                        idle=("cart", "web", "pay", "mail")),
-    "idle-canary": Case({**SHORT, "canary": ["shop/deployment/cart"]}, {"scaling": SMALLER},
+    "idle-canary": Case({**SHORT, "canary_objects": ["shop/deployment/cart"]}, {"scaling": SMALLER},
                         "inconclusive", "which is idle", idle=("cart",)),
     "harmless": Case(SHORT, {"scaling": SMALLER}, "promoted"),
     "rule": Case(CANARY, {"scaling": SMALLER}, "failed", "too slow", harm={"duration_ms": 80},
@@ -55,7 +56,7 @@ CASES = {
     "latency": Case(CANARY, {"scaling": CART % 7}, "failed", "cart: p", harm={"duration_ms": 9000}),
 }
 # Only web suffers, and it is not in the canary.
-LATE = Case({**SHORT, "canary": ["shop/deployment/cart"]}, {"scaling": SMALLER}, "rolled_back",
+LATE = Case({**SHORT, "canary_objects": ["shop/deployment/cart"]}, {"scaling": SMALLER}, "rolled_back",
             "web: error rate", harm={"ok": False})
 GROWS = Case(SHORT, {"scaling": f"default {CONSTANT}\ndesired_replicas := data.external.size"},
              "promoted")
@@ -81,9 +82,9 @@ class Region:
         write(bundle, "b.rego", f"package circuit_breaker\n{version['breaker']}\n"
               f'settings := {{"timeout": "{version["timeout"]}ms"}}\n')
         write(bundle, "r.rego",
-              f'package regent.release\ndeny contains "too slow" if {version["deny"]}\n')
+              f'package regent.rollout\ndeny contains "too slow" if {version["deny"]}\n')
         write(bundle, "data.json", json.dumps({"regent": {
-            "release": {"replay_s": 0, **self.case.rules},
+            "rollout": {"replay": 0, **self.case.rules},
             "targets": {"*": {**FAST, **version["settings"]}}}}))
         result = self.fleet.any().regent("bundle", "push", bundle, "--region", self.name,
                                          "--create-region", timeout="100s")

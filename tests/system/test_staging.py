@@ -7,7 +7,7 @@ import pytest
 from conftest import running_fleet
 from fleet import OK, REFUSED, wait_until, write
 
-RULES = {"replay_s": 0, "shadow_s": 3600}
+RULES = {"replay": 0, "shadow": "1h"}
 
 
 @pytest.fixture(scope="module")
@@ -53,14 +53,14 @@ class Region:
 def test_bundle_cannot_switch_staging_off(fleet, tmp_path):
     region = Region(fleet, tmp_path, "kept")
     region.push()
-    region.push(release=RULES)
+    region.push(rollout=RULES)
     region.run("bundle", "rollback")
-    weak = {"replay_s": 0, "shadow_s": 0, "canary_s": 0, "least_percent": 0}
-    for settings in ({}, {"release": weak}, {}):
+    weak = {"replay": 0, "shadow": 0, "canary": 0, "min_replicas_percent": 0}
+    for settings in ({}, {"rollout": weak}, {}):
         assert "stay in force" in region.push(**settings).err
         rollout = region.rollout()
-        assert rollout["step"] == "shadow" and 0 not in (
-            rollout["release"].get("canary_s"), rollout["release"].get("least_percent"))
+        assert rollout["step"] == "shadow" and not {0, "0s"} & {
+            rollout["release"].get("canary"), rollout["release"].get("min_replicas_percent")}
         region.promote()
     assert "ends the watch of version 5" in region.run("bundle", "activate", "--version", "1").err
     assert region.rollout()["active"] == 5
@@ -83,16 +83,19 @@ def test_first_bundle_of_a_staged_region_is_staged(fleet, tmp_path, name, baseli
         fleet.regent_json(*push_default, "--approve", "intended")
     assert baseline in region.push("--shadow", "2h").err
     rollout = region.rollout()
-    assert (rollout["active"], rollout["version"], rollout["release"]["shadow_s"]) == (1, 2, 7200)
+    assert (rollout["active"], rollout["version"], rollout["release"]["shadow"]) == (1, 2, "2h")
 
 
 @pytest.mark.parametrize("name, undo", [("plain", "bundle rollback"), ("watched", "rollout abort")])
 def test_rollback_restores_capacity(fleet, tmp_path, name, undo):
     region = Region(fleet, tmp_path, name)
-    region.push()
+    # Without metrics, only the end of a scheduled minimum removes replicas.
+    region.push(targets={"*": {"schedule": [{"min": 3}]}})
+    wait_until(lambda: fleet.regent_json("target", "show", region.key).get("memory", {}).get("floor"),
+               60, "the minimum is in effect")
     if name == "watched":
         region.set("on", "--replay", "0s")
-    region.push(targets={"*": {"max": 2}})
+    region.push(targets={"*": {"schedule": [{"min": 2}]}})
     if name == "watched":
         region.promote()
     region.wait_for(2)
@@ -105,9 +108,9 @@ def test_rollback_restores_capacity(fleet, tmp_path, name, undo):
 
 
 def test_polled_bundle_is_staged_and_stays_rolled_back(fleet, tmp_path):
-    Region(fleet, tmp_path, "origin").push(targets={"*": {"max": 19}})
+    Region(fleet, tmp_path, "origin").push(targets={"*": {"cooldown": "19s"}})
     region = Region(fleet, tmp_path, "polled")
-    region.push(release=RULES)
+    region.push(rollout=RULES)
     poll = ("bundle", "source", "set", f"http://127.0.0.1:{fleet.any().http}/bundles/origin.tar.gz",
             "--every", "5s")
     region.run(*poll)
@@ -136,4 +139,4 @@ def test_setting_is_audited_backed_up_and_deleted(fleet, tmp_path):
     Region(fleet, tmp_path, "empty")
     assert setting() == ("bundle", None)
     fleet.regent_json("restore", backup, "--yes")
-    assert setting() == ("on", {"min_calls": 7, "watch_s": 60})
+    assert setting() == ("on", {"min_calls": 7, "watch": "1m"})

@@ -55,7 +55,7 @@ def test_unobserved_size_is_not_applied_or_published(make_fleet, tmp_path):
 def test_request_wakes_target_between_ticks(make_fleet):
     fleet = make_fleet(0, "--scaling-interval", "600000")
     agent = fleet.agent("n1", "eu")
-    put(fleet, min=0, max=5, replicas=0, service="shop", settings={"zero": "allowed"})
+    put(fleet, min=0, max=5, replicas=0, service="shop", settings={"scale_to_zero": True})
     wait_until(lambda: told(agent) == [0], 30, "the target is at zero")
     assert agent.outcomes({"target": "web", "ok": True, "duration_ms": 5})
     wait_until(lambda: told(agent) == [0, 1], 30, lambda: f"it wakes: {show(fleet)}")

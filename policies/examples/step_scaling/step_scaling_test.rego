@@ -79,7 +79,7 @@ test_errors_alone_are_enough_to_add if {
 }
 
 test_business_hours_block_scale_in if {
-	office := {"business_hours": {"zone": "Europe/Berlin", "from": 8, "to": 18}}
+	office := {"business_hours": {"time_zone": "Europe/Berlin", "from": 8, "to": 18}}
 	friday := object.union(request(3, low_load), {"time": "2025-03-14T12:00:00Z"})
 	3 == step_scaling.desired_replicas with input as friday with data.thresholds as office
 	2 == step_scaling.desired_replicas with input as request(3, low_load) with data.thresholds as office

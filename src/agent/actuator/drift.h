@@ -2,9 +2,9 @@
  * count must be scaled again.
  *
  * Reconciliation is level-triggered, so a change by a deployment, an operator
- * or a crash is reverted. A target that is still converging gets `progress_s`
+ * or a crash is reverted. A target that is still converging gets `progress_deadline`
  * for each step toward the desired count. A target that had converged and then
- * drifted is corrected after DRIFT_GRACE_S, or `progress_s` if that is shorter.
+ * drifted is corrected after DRIFT_GRACE_S, or `progress_deadline` if that is shorter.
  * Corrections that do not help back off exponentially.
  *
  * The functions do no I/O. Times are nanoseconds of any monotonic clock. */

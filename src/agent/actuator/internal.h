@@ -189,7 +189,7 @@ uint64_t target_size(const struct managed_target *target);
 /* Returns the observed number of ready replicas, or undefined if it is unknown. */
 struct value target_ready_value(const struct managed_target *target, struct arena *arena);
 
-/* Returns the target's progress_s setting, from the bundle and its spec. */
+/* Returns the target's progress_deadline in seconds, from the bundle and its spec. */
 int64_t target_progress_s(const struct managed_target *target);
 
 /* Stores a copy of `text` in `field`, or NULL for "". Returns true if that is a change, which

@@ -127,10 +127,10 @@ uint32_t inflight_end_by_duration(struct breakers *breakers, struct str key,
 void inflight_end_outcome(struct breakers *breakers, struct str key, struct outcome *outcome,
     bool succeeded, int64_t duration_ns, int64_t now_ns);
 
-/* Returns the circuit's slow_ms setting in nanoseconds, or INT64_MAX if it is unset. */
+/* Returns the circuit's slow_call_duration in nanoseconds, or INT64_MAX if it is unset. */
 int64_t inflight_slow_ns(const struct breakers *breakers, struct str key);
 
-/* Returns the slow_ms setting of a known circuit or instance, as of the last flush. 0 means
+/* Returns the slow_call_duration of a known circuit or instance, as of the last flush. 0 means
  * unset. */
 int64_t local_slow_ms(struct breakers *breakers, struct str key);
 

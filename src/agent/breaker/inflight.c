@@ -15,7 +15,7 @@
  * the unreported probes of its generation therefore update the learned share
  * instead of counting as hung. A late outcome corrects the statistics.
  *
- * The time limit is the circuit's `slow_ms`. Without that setting it is twice
+ * The time limit is the circuit's `slow_call_duration`. Without that setting it is twice
  * the longest recent successful call, and at least SLOW_MIN_MS. A call that
  * succeeds after it counted as hung raises the limit only briefly: that suffices
  * if the service stays slow, and a single stall does not hide the next one. */

@@ -3,7 +3,7 @@
  * `on-disconnect: local` it decides the others while it is disconnected.
  *
  * While the breaker is closed, the policy evaluates the same input document as
- * on a controller, built from local metric windows. It needs `quorum_volume`
+ * on a controller, built from local metric windows. It needs BREAKER_QUORUM_VOLUME
  * calls, and below `min_volume` calls half of them must also have failed. If the
  * policy is missing or fails, those two thresholds alone decide. An undefined
  * result changes nothing.
@@ -131,7 +131,7 @@ evaluate_thresholds(struct breakers *breakers, struct local_breaker *local,
 	char text[LOCAL_REASON_MAX];
 
 	set_origin(local, ORIGIN_THRESHOLDS, reason);
-	if (query->requests < (uint64_t)local->settings.quorum_volume ||
+	if (query->requests < BREAKER_QUORUM_VOLUME ||
 	    !exceeds_failure_threshold(query))
 		return;
 	IGNORE_RESULT(snprintf(text, sizeof(text), "error rate %.3g%% >= %d%% (%llu calls)",
@@ -182,7 +182,7 @@ evaluate_closed(struct breakers *breakers, struct local_breaker *local,
 			    METRIC_LOCAL_VERDICTS, "no_policy", NULL, 1);
 		evaluate_thresholds(breakers, local, &query, reason, now_ns);
 	} else if (query.requests != 0 &&
-	    query.requests >= (uint64_t)MIN(s->quorum_volume, s->min_volume)) {
+	    query.requests >= (uint64_t)MIN((int64_t)BREAKER_QUORUM_VOLUME, s->min_volume)) {
 		local->query_id = ++breakers->last_query_id;
 		local_policy_enqueue(breakers, &query, local->query_id);
 	}

@@ -3,6 +3,7 @@
 #include <pthread.h>
 
 #include "api/row/field_index.h"
+#include "value/duration.h"
 
 /* Common prefix of every row struct. */
 struct row_head {
@@ -48,6 +49,10 @@ field_read(const struct row_field *f, struct value v, void *at)
 		break;
 	case ROW_COUNT:
 		if (!parse_count(v, at))
+			*(uint64_t *)at = f->count;
+		break;
+	case ROW_SECONDS:
+		if (duration_read(v, f->name, NS_PER_S, 0, INT32_MAX, at, NULL) != OK)
 			*(uint64_t *)at = f->count;
 		break;
 	case ROW_NUMBER:

@@ -18,6 +18,7 @@ has_field_type(const struct row_field *f, struct value v)
 		return value_is_bool(v);
 	case ROW_PART:
 		return v.tag == VALUE_OBJECT;
+	case ROW_SECONDS:
 	case ROW_ANY:
 		return true;
 	}

@@ -192,6 +192,7 @@ enum { ROW_GROUP_WEIGHT_MAX = 1000000 }; /* Units of a group per replica. */
 enum row_type {
 	ROW_TEXT,
 	ROW_COUNT,
+	ROW_SECONDS, /* a uint64_t that is stored as a duration, such as "5m" */
 	ROW_NUMBER,
 	ROW_FLAG,
 	ROW_ENUM,

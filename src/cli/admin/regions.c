@@ -1,10 +1,11 @@
 /* regent region: list regions, set their staging, and delete empty ones. */
 #include "cli/admin/resource.h"
+#include "value/duration.h"
 #include "value/yaml/yaml.h"
 
 enum { RULES_BYTES_MAX = 16 << 10 };
 
-static const char *const duration_keys[] = { "replay_s", "shadow_s", "canary_s", "watch_s" };
+static const char *const duration_keys[] = { "replay", "shadow", "canary", "watch" };
 
 struct set_options {
 	struct resource_options common; /* first, for resource_call() */
@@ -19,7 +20,7 @@ static const struct set_options set_defaults = { .common.if_revision = UINT64_MA
 #define SET_AT(field) offsetof(struct set_options, field)
 static const struct option set_table[] = { CLIENT_OPTIONS,
 	{ "staging", 0, OPTION_TEXT, SET_AT(staging), "MODE",
-	    "Stage new bundles: on, off, or bundle to follow data.regent.release", NULL },
+	    "Stage new bundles: on, off, or bundle to follow data.regent.rollout", NULL },
 	{ "replay", 0, OPTION_DURATION, SET_AT(durations_ns[0]), "DURATION",
 	    "Replay this much history (default 24h)", NULL },
 	{ "shadow", 0, OPTION_DURATION, SET_AT(durations_ns[1]), "DURATION",
@@ -47,7 +48,7 @@ read_rules(struct arena *arena, const char *file, struct value *rules)
 	e = yaml_to_value(arena, text, file, rules, &diag);
 	if (e == OK && rules->tag != VALUE_OBJECT)
 		e = err_at(&diag, ERR_INVAL, file, 0, 0,
-		    "expected a map of rollout rules, such as shadow_s: 300");
+		    "expected a map of rollout rules, such as shadow: 5m");
 	return e == OK ? EXIT_OK : client_error_diag(EXIT_REFUSED, &diag);
 }
 
@@ -69,7 +70,7 @@ run_region_set(const struct call *call)
 		if (ns >= 0)
 			rules = value_object_with(call->arena, rules,
 			    value_string_c(duration_keys[i]),
-			    value_int(ns / NS_PER_S + (ns % NS_PER_S != 0)));
+			    duration_value(call->arena, ns));
 	}
 	if (options->canary_percent != 0)
 		rules = value_object_with(call->arena, rules, value_string_c("canary_percent"),

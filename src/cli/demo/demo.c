@@ -31,7 +31,7 @@ enum {
 	"    metrics: [{name: request_rate, per_replica: %d}]\n" \
 	"    actuator: {agent: " DEMO_AGENT "}\n" \
 	"    depends_on: [" DEMO_REGION "/shop/circuit/payments]\n" \
-	"    settings: {window_s: %d}\n" \
+	"    settings: {window: %ds}\n" \
 	"circuits:\n" \
 	"  " DEMO_REGION "/shop/circuit/payments: {service: payments}\n"
 #define BAD_RULE "desired_replicas := ceil(input.metrics.request_rate / 360)"

@@ -23,7 +23,7 @@ const struct source_advice translation_advice[] = {
 	{ "spec.pollingInterval|spec.triggers*.useCachedMetrics",
 	    "not needed; Regent reads the metrics of all targets at one interval" },
 	{ "spec.initialCooldownPeriod",
-	    "no equivalent; settings.zero_cooldown_s delays every step to 0 replicas" },
+	    "no equivalent; settings.scale_to_zero_delay delays every step to 0 replicas" },
 	{ "spec.advanced.restoreToOriginalReplicaCount",
 	    "deleting a target leaves the workload at its size; turn this off before you "
 	    "delete the ScaledObject, or KEDA resizes the workload" },
@@ -45,7 +45,7 @@ const struct source_advice translation_advice[] = {
 	{ TRIGGER "*", "not translated; adjust the metric's query if it depends on this" },
 
 	{ "spec.*outlierDetection.interval",
-	    "no equivalent; Regent evaluates circuits continuously, over settings.window_s" },
+	    "no equivalent; Regent evaluates circuits continuously, over settings.window" },
 	{ "spec.subsets*|spec.*portLevelSettings*",
 	    "one circuit covers all subsets and ports; keep this in the DestinationRule" },
 	{ "spec.trafficPolicy*|spec.exportTo*|spec.workloadSelector*",

@@ -7,6 +7,7 @@
 #include "cli/kubernetes/yaml_output.h"
 #include "cli/manual/topics.h"
 #include "kubernetes/resources/convert.h"
+#include "value/duration.h"
 #include "value/yaml/yaml.h"
 
 /* How the names of an object's fields are converted. */
@@ -168,7 +169,13 @@ structural(struct arena *arena, struct value schema, enum naming naming)
 	struct value required = wire_get(schema, "required");
 	struct value *names = arena_array(arena, required.len, sizeof(*names));
 
-	/* Kubernetes has no union types. The controllers validate such a field. */
+	/* A duration is a string or 0. */
+	if (type.tag == VALUE_ARRAY &&
+	    str_ends_with(wire_str_or(schema, "pattern", STR("")), STR(DURATION_PATTERN)))
+		return OBJECT(arena, { "description", wire_get(result, "description") },
+		    { "pattern", wire_get(schema, "pattern") },
+		    { "x-kubernetes-int-or-string", value_bool(true) });
+	/* Kubernetes has no other union types. The controllers validate such a field. */
 	if (type.tag != VALUE_STRING)
 		return OBJECT(arena, { "description", wire_get(result, "description") },
 		    { any_value, value_bool(true) });

@@ -160,8 +160,8 @@ static const struct direction {
 	int64_t window_s; /* the HPA's default */
 	int64_t percent_max, tolerance_max; /* the limits of the settings */
 } directions[] = {
-	{ "scaleUp", "up", true, 0, 10000, 1000 },
-	{ "scaleDown", "down", false, DEFAULT_WINDOW_S, 100, 100 },
+	{ "scaleUp", "scale_up", true, 0, 10000, 1000 },
+	{ "scaleDown", "scale_down", false, DEFAULT_WINDOW_S, 100, 100 },
 };
 
 struct rate_limit {
@@ -173,7 +173,7 @@ static void
 direction_set(struct translation *t, const struct direction *d, const char *setting,
     struct value v)
 {
-	translation_set(t, arena_printf(t->arena, "settings/%s_%s", d->name, setting), v);
+	translation_set(t, arena_printf(t->arena, "settings/%s/%s", d->name, setting), v);
 }
 
 static int64_t
@@ -210,7 +210,7 @@ policies_read(const struct direction *d, struct source_field policies, bool sele
 
 		if (!value_eq(period.value, value_int(limit.period_s)))
 			source_note(period, "Regent has one period per direction; with %lld s it "
-			    "scales %s than the HPA; review settings.%s_period_s",
+			    "scales %s than the HPA; review settings.%s.period",
 			    (long long)limit.period_s, d->up ? "out no slower" : "in no faster",
 			    d->name);
 	}
@@ -238,7 +238,7 @@ rates_translate(struct translation *t, const struct direction *d, struct source_
 		return limit; /* Neither limits scale-in by default. */
 	direction_set(t, d, "replicas", value_int(limit.replicas));
 	direction_set(t, d, "percent", value_int(limit.percent));
-	direction_set(t, d, "period_s", value_int(limit.period_s));
+	direction_set(t, d, "period", duration_value(t->arena, limit.period_s * NS_PER_S));
 	limit.counts_events &= !disabled;
 	return limit;
 }
@@ -252,7 +252,7 @@ tolerance_translate(struct translation *t, const struct direction *d,
 
 	direction_set(t, d, "tolerance", value_int((int64_t)rounded));
 	if (fabs(rounded - percent) > 1e-6)
-		source_note(tolerance, "rounded to %g%%; review settings.%s_tolerance", rounded,
+		source_note(tolerance, "rounded to %g%%; review settings.%s.tolerance", rounded,
 		    d->name);
 }
 
@@ -290,10 +290,10 @@ hpa_translate_behavior(struct translation *t, struct source_field behavior)
 	    value_string_c(source_has(behavior) ? "hpa" : "hpa_without_behavior"));
 	if (!source_has(behavior)) {
 		/* The size may double at every evaluation. */
-		translation_set(t, "settings/up_percent", value_int(100));
-		translation_set(t, "settings/up_period_s", value_int(1));
-		translation_set(t, "settings/scale_down_stabilization_s",
-		    value_int(DEFAULT_WINDOW_S));
+		translation_set(t, "settings/scale_up/percent", value_int(100));
+		translation_set(t, "settings/scale_up/period", duration_value(t->arena, NS_PER_S));
+		translation_set(t, "settings/scale_down/stabilization",
+		    duration_value(t->arena, DEFAULT_WINDOW_S * NS_PER_S));
 		return;
 	}
 	for (size_t i = 0; i < ARRAY_LEN(directions); i++) {
@@ -303,8 +303,8 @@ hpa_translate_behavior(struct translation *t, struct source_field behavior)
 
 		windows_s[i] = source_integer(window, d->window_s, STABILIZATION_MAX_S);
 		if (source_has(window) || d->window_s != 0)
-			translation_set(t, arena_printf(t->arena,
-			    "settings/scale_%s_stabilization_s", d->name), value_int(windows_s[i]));
+			direction_set(t, d, "stabilization",
+			    duration_value(t->arena, windows_s[i] * NS_PER_S));
 		limits[i] = rates_translate(t, d, rules);
 		if (source_has(source_get(rules, "tolerance")))
 			tolerance_translate(t, d, source_get(rules, "tolerance"));

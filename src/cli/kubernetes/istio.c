@@ -67,10 +67,11 @@ duration_translate(struct translation *t, struct source_field field)
 	ms = MAX(ns / NS_PER_MS, OPEN_MIN_MS);
 	ms = MIN(ms, OPEN_MAX_MS);
 	if (ms * NS_PER_MS != ns)
-		source_note(field, "settings.open_ms is %lld, the nearest value that Regent "
-		    "accepts", (long long)ms);
-	translation_set(t, "settings/open_ms", value_int(ms));
-	translation_set(t, "settings/max_open_ms", value_int(MAX(ms, ENVOY_MAX_EJECTION_MS)));
+		source_note(field, "settings.open_duration is %s, the nearest value that Regent "
+		    "accepts", DURATION_TEXT(ms * NS_PER_MS));
+	translation_set(t, "settings/open_duration", duration_value(t->arena, ms * NS_PER_MS));
+	translation_set(t, "settings/max_open_duration",
+	    duration_value(t->arena, MAX(ms, ENVOY_MAX_EJECTION_MS) * NS_PER_MS));
 }
 
 void

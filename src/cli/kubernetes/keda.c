@@ -296,7 +296,7 @@ triggers_translate(struct keda_served *served, struct source_field triggers,
 
 /* Sizes */
 
-/* KEDA's cooldown delays only the step to zero, unlike the setting cooldown_s. */
+/* KEDA's cooldown delays only the step to zero, unlike the setting `cooldown`. */
 static void
 cooldown_translate(struct translation *t, struct source_field cooldown, int64_t min)
 {
@@ -309,7 +309,8 @@ cooldown_translate(struct translation *t, struct source_field cooldown, int64_t 
 		return;
 	}
 	cooldown_s = source_integer(cooldown, DEFAULT_COOLDOWN_S, COOLDOWN_MAX_S);
-	translation_set(t, "settings/zero_cooldown_s", value_int(cooldown_s));
+	translation_set(t, "settings/scale_to_zero_delay",
+	    duration_value(t->arena, cooldown_s * NS_PER_S));
 	if (t->metrics.n != 0)
 		source_note(cooldown, "KEDA starts 1 replica from 0, and stops all when this time "
 		    "has passed; Regent applies stabilization and rate limits to both steps, and "
@@ -378,15 +379,15 @@ fallback_translate(struct translation *t, struct source_field fallback,
 		return;
 	wanted_s *= source_integer(polling, DEFAULT_POLLING_S, INT32_MAX);
 	if (source_has(polling))
-		source_note(polling, "used only for settings.fallback_s; Regent reads the "
+		source_note(polling, "used only for settings.fallback_delay; Regent reads the "
 		    "metrics of all targets at one interval");
 	after_s = MAX(wanted_s, FALLBACK_MIN_S);
 	after_s = MIN(after_s, FALLBACK_MAX_S);
 	if (after_s != wanted_s)
-		source_note(threshold, "settings.fallback_s is %lld s, the nearest value that "
-		    "Regent accepts", (long long)after_s);
+		source_note(threshold, "settings.fallback_delay is %s, the nearest value that "
+		    "Regent accepts", DURATION_TEXT(after_s * NS_PER_S));
 	translation_set(t, "settings/fallback_replicas", value_int(replicas));
-	translation_set(t, "settings/fallback_s", value_int(after_s));
+	translation_set(t, "settings/fallback_delay", duration_value(t->arena, after_s * NS_PER_S));
 }
 
 static void
@@ -415,9 +416,9 @@ behavior_translate(struct translation *t, struct source_field behavior,
 		behavior.value = value_object_from(NULL, 0);
 	hpa_translate_behavior(t, behavior);
 	if (in)
-		translation_set(t, "settings/down_select", value_string_c("disabled"));
+		translation_set(t, "settings/scale_down/select", value_string_c("disabled"));
 	if (out)
-		translation_set(t, "settings/up_select", value_string_c("disabled"));
+		translation_set(t, "settings/scale_up/select", value_string_c("disabled"));
 }
 
 void

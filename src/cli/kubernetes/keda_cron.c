@@ -187,7 +187,7 @@ row_build(struct arena *arena, const struct period *period, const char *zone, in
 	for (unsigned day = 1; day <= WEEK_DAYS; day++)
 		if ((period->days >> day % WEEK_DAYS & 1) != 0)
 			days[n++] = value_string_c(day_names[day % WEEK_DAYS]);
-	return OBJECT(arena, { "zone", value_string_c(zone) }, { "min", value_int(min) },
+	return OBJECT(arena, { "time_zone", value_string_c(zone) }, { "min", value_int(min) },
 	    { "days", n == WEEK_DAYS ? VALUE_UNDEF : value_array(days, n) },
 	    { "from", time_of_day(arena, period->from) },
 	    { "to", time_of_day(arena, period->to) });

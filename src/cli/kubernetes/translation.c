@@ -18,7 +18,7 @@ translation_set_bounds(struct translation *t, int64_t min, int64_t max)
 	translation_set(t, "min", value_int(min));
 	translation_set(t, "max", value_int(max));
 	if (min == 0)
-		translation_set(t, "settings/zero", value_string_c("allowed"));
+		translation_set(t, "settings/scale_to_zero", value_bool(true));
 }
 
 const char *

@@ -4,6 +4,7 @@
 
 #include "api/wire/wire.h"
 #include "cli/kubernetes/source_field.h"
+#include "value/duration.h"
 
 enum { TRANSLATION_REPLICAS_MAX = 100000 }; /* as in storage/state/spec.def */
 
@@ -48,7 +49,7 @@ struct keda_served {
 /* What to say about the fields that no translator uses (advice.c). */
 extern const struct source_advice translation_advice[];
 
-/* Sets the field of the spec at `path`, such as "settings/zero". */
+/* Sets the field of the spec at `path`, such as "settings/scale_up/period". */
 void translation_set(struct translation *t, const char *path, struct value v);
 
 /* Sets `min` and `max`, and allows scale to zero if `min` is 0. */

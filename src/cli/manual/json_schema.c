@@ -6,6 +6,7 @@
 #include "cli/manual/topics.h"
 #include "api/row/call_settings.h"
 #include "api/row/metric_entry.h"
+#include "decision/decision.h"
 #include "value/duration.h"
 
 /* The pattern must match NAME_ID in base/name_kinds.def. */
@@ -81,18 +82,13 @@ static const struct field {
 #include "storage/state/spec.def"
 };
 
-/* Appends the properties that settings.json allows for "targets" or "circuits". */
+/* Appends the properties of a spec's `settings`. */
 static void
-add_settings(struct arena *arena, const char *objects, struct buf *out)
+add_settings(struct arena *arena, enum row_object kind, struct buf *out)
 {
-	const char *const path[] = { "properties", objects,
-		"additionalProperties", "properties", NULL };
-	struct value settings;
-
-	MUST(value_from_json(arena, topic_file_text("settings.json"), NULL,
-	    &settings, NULL) == OK);
 	buf_add_c(out, ", \"properties\": ");
-	value_to_json(value_path_c(settings, path), JSON_COMPACT, out);
+	value_to_json(value_get(settings_schema(arena, setting_table(kind)),
+	    value_string_c("properties")), JSON_COMPACT, out);
 }
 
 static void
@@ -287,7 +283,7 @@ add_field(struct arena *arena, const struct field *field, bool with_settings,
 	if (field->type == METRICS)
 		add_metric_items(out);
 	if (field->type == MAP && with_settings)
-		add_settings(arena, circuit ? "circuits" : "targets", out);
+		add_settings(arena, circuit ? ROW_CIRCUIT : ROW_TARGET, out);
 	buf_printf(out, "%s}", types[field->type].end);
 }
 

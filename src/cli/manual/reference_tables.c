@@ -3,7 +3,9 @@
 #include "cli/manual/topics.h"
 #include "api/row/row.h"
 #include "base/limit_events.h"
+#include "decision/decision.h"
 #include "metrics/collect/config_keys.h"
+#include "value/duration.h"
 #include "api/wire/wire.h"
 
 /* -- Schemas -------------------------------------------------------------- */
@@ -13,6 +15,7 @@
 	FIELD(description, STR, OPTIONAL, "documentation") \
 	FIELD##_AS(choices, "enum", LIST, OPTIONAL, "allowed values") \
 	FIELD##_AS(fallback, "default", ANY, OPTIONAL, "default value") \
+	FIELD(pattern, STR, OPTIONAL, "regular expression") \
 	FIELD(minimum, ANY, OPTIONAL, "lower bound") \
 	FIELD(maximum, ANY, OPTIONAL, "upper bound") \
 	FIELD(required, LIST, OPTIONAL, "required properties") \
@@ -50,7 +53,7 @@ add_json(struct value v, struct buf *out)
 		value_to_json(v, JSON_COMPACT, out);
 }
 
-/* Appends a type description such as "integer, 0 to 100; default 50". */
+/* Appends a type description such as "integer, 0 to 100". */
 static void
 add_type(const struct keywords *keywords, struct buf *out)
 {
@@ -81,10 +84,6 @@ add_type(const struct keywords *keywords, struct buf *out)
 		buf_add_c(out, " to ");
 		add_json(keywords->maximum, out);
 	}
-	if (value_defined(keywords->fallback)) {
-		buf_add_c(out, "; default ");
-		add_json(keywords->fallback, out);
-	}
 }
 
 /* Appends one property, if it has a description, and then its children. `note` marks
@@ -98,7 +97,14 @@ add_member(const char *path, const char *note, const char *child_note,
 	keywords_read(schema, &keywords);
 	if (keywords.description.len > 0) {
 		buf_printf(out, "* `%s` (", path);
-		add_type(&keywords, out);
+		if (str_ends_with(keywords.pattern, STR(DURATION_PATTERN)))
+			buf_add_c(out, "duration");
+		else
+			add_type(&keywords, out);
+		if (value_defined(keywords.fallback)) {
+			buf_add_c(out, "; default ");
+			add_json(keywords.fallback, out);
+		}
 		buf_printf(out, "%s%s): ", note != NULL ? "; " : "",
 		    note != NULL ? note : "");
 		add_description(keywords.description, out);
@@ -158,7 +164,6 @@ static const struct {
 	{ "circuit-input", "circuit-input.json", "input", "always present" },
 	{ "scaling-answer", "scaling-answer.json", "", NULL },
 	{ "circuit-answer", "circuit-answer.json", "", NULL },
-	{ "settings", "settings.json", "", NULL },
 	{ "outcomes", "outcomes.json", "", "required" },
 	{ "signals", "signals.json", "", "required" },
 };
@@ -182,6 +187,36 @@ add_schema(struct str name, struct buf *out)
 		add_members(path, note, schema, out);
 	arena_free(arena);
 	return value_defined(schema);
+}
+
+static bool
+add_settings(struct str name, struct buf *out)
+{
+	const struct {
+		const char *name;
+		const struct setting_table *table;
+		bool is_common;
+	} parts[] = {
+		{ "target_settings", setting_table(ROW_TARGET), true },
+		{ "circuit_settings", setting_table(ROW_CIRCUIT), true },
+		{ "advanced_target_settings", setting_table(ROW_TARGET), false },
+		{ "advanced_circuit_settings", setting_table(ROW_CIRCUIT), false },
+		{ "rollout_rules", &rollout_rule_table, false },
+	}, *part = parts;
+	struct arena *arena;
+
+	while (!str_eq_c(name, part->name))
+		if (++part == parts + ARRAY_LEN(parts))
+			return false;
+	arena = arena_new();
+	for (size_t i = 0; i < part->table->n; i++) {
+		const struct setting_info *s = &part->table->rows[i];
+
+		if (s->is_common == part->is_common)
+			add_member(s->name, NULL, "required", setting_schema(arena, s), out);
+	}
+	arena_free(arena);
+	return true;
 }
 
 /* -- Lists ---------------------------------------------------------------- */
@@ -383,5 +418,5 @@ reference_table_add(struct str name, struct buf *out)
 			add_entry(&lists[i].entries[k], out);
 		return true;
 	}
-	return add_schema(name, out);
+	return add_settings(name, out) || add_schema(name, out);
 }

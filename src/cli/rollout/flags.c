@@ -1,6 +1,8 @@
 /* Converts the staging flags to request arguments. */
 #include "cli/rollout/flags.h"
 
+#include "value/duration.h"
+
 bool
 rollout_flags_given(const struct rollout_flags *flags)
 {
@@ -28,8 +30,8 @@ rollout_flags_add_args(const struct rollout_flags *flags, struct arena *arena,
 		    (!clock_parse_duration(text, &ns) || ns < 0 || ns % NS_PER_S != 0))
 			return client_error(EXIT_USAGE, "--%s must be a duration in whole seconds, "
 			    "such as 90s, 5m or 1d, not %s", name, text);
-		rules = value_object_with(arena, rules,
-		    value_string_c(arena_printf(arena, "%s_s", name)), value_int(ns / NS_PER_S));
+		rules = value_object_with(arena, rules, value_string_c(name),
+		    duration_value(arena, ns));
 	}
 	if (flags->approve != NULL && flags->approve[0] == '\0')
 		return client_error(EXIT_USAGE, "--approve requires a reason");

@@ -241,7 +241,7 @@ add_header(const struct rollout_view *view, struct buf *out)
 static void
 add_canary(const struct row_rollout *r, struct buf *out)
 {
-	struct value keys = r->rules.canary;
+	struct value keys = r->rules.canary_objects;
 
 	if (r->rules.canary_labels.tag == VALUE_OBJECT) {
 		buf_add_c(out, "Canary labels: ");

@@ -106,7 +106,7 @@ queue_write_target(struct arena *arena, const struct job_queue *queue, const cha
 		    exporter->concurrency, exporter->waiting), queue->matchers,
 		    queue->broker_matchers), exporter->concurrency);
 	/* Without the fallback, no worker would start while the exporter or Prometheus is down. */
-	buf_printf(out, "    settings: {zero: allowed, scale_down_stabilization_s: %d, "
+	buf_printf(out, "    settings: {scale_to_zero: true, scale_down: {stabilization: %ds}, "
 	    "fallback_replicas: 1}\n", STABILIZATION_S);
 }
 

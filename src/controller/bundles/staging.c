@@ -4,6 +4,7 @@
 
 #include "controller/rpc/typo_check.h"
 #include "decision/pipeline/pipeline.h"
+#include "value/duration.h"
 
 /* Comparing rules */
 
@@ -16,18 +17,20 @@ static const struct rule {
 	uint64_t allowed; /* An upper limit may always be raised to this. */
 } protected_rules[] = {
 #define RULE(name, kind, allowed) { #name, offsetof(struct row_rollout_rules, name), kind, allowed }
-	RULE(replay_s, STEP, 0),
-	RULE(shadow_s, STEP, 0),
-	RULE(canary_s, STEP, 0),
-	RULE(watch_s, STEP, 0),
+#define STEP_RULE(name) { #name, offsetof(struct row_rollout_rules, name##_s), STEP, 0 }
+	STEP_RULE(replay),
+	STEP_RULE(shadow),
+	STEP_RULE(canary),
+	STEP_RULE(watch),
 	RULE(min_calls, LOWER_LIMIT, 0),
-	RULE(least_percent, LOWER_LIMIT, 0),
-	RULE(most_percent, UPPER_LIMIT, 0),
-	RULE(halved_percent, UPPER_LIMIT, 0),
-	RULE(failed_percent, UPPER_LIMIT, 0),
-	RULE(opened_percent, UPPER_LIMIT, 0),
+	RULE(min_replicas_percent, LOWER_LIMIT, 0),
+	RULE(max_replicas_percent, UPPER_LIMIT, 0),
+	RULE(max_halved_targets_percent, UPPER_LIMIT, 0),
+	RULE(max_eval_error_percent, UPPER_LIMIT, 0),
+	RULE(max_affected_calls_percent, UPPER_LIMIT, 0),
 	RULE(canary_percent, UPPER_LIMIT, CANARY_PERCENT_MAX),
 #undef RULE
+#undef STEP_RULE
 };
 
 /* Returns the rule's value in `rules`, or its default. */
@@ -40,6 +43,14 @@ rule_get(const struct rule *rule, struct value rules)
 	row_rollout_rules_read(rules, &row);
 	memcpy(&n, (const char *)&row + rule->offset, sizeof(n));
 	return n;
+}
+
+/* Returns the rule's value `n` as a user writes it, in `arena`. */
+static const char *
+rule_text(struct arena *arena, const struct rule *rule, unsigned long long n)
+{
+	return rule->kind == STEP ? arena_strdup(arena, DURATION_TEXT((int64_t)n * NS_PER_S)) :
+	    arena_printf(arena, "%llu", n);
 }
 
 /* Returns true if `next` disables a step of `rules`, or loosens a limit. */
@@ -66,7 +77,8 @@ rules_inherit(struct arena *arena, struct value kept, struct value next)
 		if (rule_is_weakened(rule, kept, next) &&
 		    rule_is_weakened(rule, value_object_from(NULL, 0), next))
 			next = value_object_with(arena, next, value_string_c(rule->name),
-			    wire_u64(arena, rule_get(rule, kept)));
+			    setting_value(arena, setting_find(&rollout_rule_table, rule->name),
+				(int64_t)rule_get(rule, kept)));
 	}
 	return next;
 }
@@ -110,7 +122,7 @@ bundle_rules(struct arena *arena, const struct bundle *bundle)
 
 	row_data_read(bundle->data, &data);
 	row_bundle_settings_read(data.regent, &regent);
-	return value_copy(arena, regent.rollout_rules);
+	return value_copy(arena, regent.rollout);
 }
 
 static enum err
@@ -203,10 +215,12 @@ apply_overrides(const struct staging *s, const struct staging_request *r,
 
 		if (rule_is_weakened(rule, s->rules, plan->rules) ||
 		    (is_set && (rule->kind == UPPER_LIMIT ? to > from : to < from)))
-			return err_set(diag, ERR_REFUSED, "cannot change %s from %llu to %llu: "
+			return err_set(diag, ERR_REFUSED, "cannot change %s from %s to %s: "
 			    "that weakens the staging of region " STR_FMT "; use `regent rollout "
-			    "promote` for one version, or `regent region set`", rule->name, from,
-			    to, STR_ARG(r->request->routing.region));
+			    "promote` for one version, or `regent region set`", rule->name,
+			    rule_text(r->request->arena, rule, from),
+			    rule_text(r->request->arena, rule, to),
+			    STR_ARG(r->request->routing.region));
 	}
 	return OK;
 }
@@ -248,7 +262,7 @@ plan_kept_rules(const struct staging *s, const struct staging_request *r,
 		return;
 	plan->kept = value_defined(plan->rules) ? s->rules : next;
 	if (value_defined(next) && !value_eq(next, own))
-		request_add_note(r->request, "the bundle omits or weakens data.regent.release, "
+		request_add_note(r->request, "the bundle omits or weakens data.regent.rollout, "
 		    "so the earlier rules stay in force: change them with `regent region set`");
 }
 

@@ -1,7 +1,7 @@
 /* Decides whether a new bundle version is staged, and under which rollout rules.
  *
  * The region's setting comes first. Without one, the active bundle's
- * data.regent.release applies, as far as it does not weaken the rules of earlier
+ * data.regent.rollout applies, as far as it does not weaken the rules of earlier
  * bundles. The functions only read their view, so any thread may call them. */
 #pragma once
 

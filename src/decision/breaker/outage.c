@@ -52,7 +52,7 @@ confirm_trips(struct breaker_ctx *m)
 	}
 	calling = MAX(calling, in->tripped_agents);
 	if (in->tripped_agents < quorum_required(m, calling) ||
-	    in->evidence.coverage * 100 < (double)in->settings->min_coverage ||
+	    in->evidence.coverage * 100 < COVERAGE_MIN_PERCENT ||
 	    (!in->is_event &&
 		(in->tripped_agents <= healthy || recent_calls(m, 1).succeeded != 0)) ||
 	    !in->agrees(in->ctx, &(struct window_share){ .requests = in->tripped_failures,

@@ -94,7 +94,7 @@ quorum_agrees(struct breaker_ctx *m, const char **ret_reason)
 {
 	const struct breaker_input *in = m->input;
 	const struct breaker_settings *s = in->settings;
-	uint64_t volume = MIN((uint64_t)MIN(s->quorum_volume, s->min_volume),
+	uint64_t volume = MIN((uint64_t)MIN((int64_t)BREAKER_QUORUM_VOLUME, s->min_volume),
 	    in->evidence.samples), agreed_calls = 0;
 	struct voter *voters;
 	size_t n = voters_get(m, &voters), n_agreeing = 0, n_expected, required, i;

@@ -149,7 +149,7 @@ has_evidence(struct breaker_ctx *m)
 
 	/* A few calls are enough evidence if all of them failed. */
 	return e->warm && e->agents_now != 0 &&
-	    e->coverage * 100 >= (double)s->min_coverage &&
+	    e->coverage * 100 >= COVERAGE_MIN_PERCENT &&
 	    (e->samples >= (uint64_t)s->min_volume ||
 	    (s->consecutive_failures != 0 &&
 	    m->input->consecutive_failures >= (uint64_t)s->consecutive_failures));
@@ -181,8 +181,7 @@ void
 breaker_trip(struct breaker_ctx *m, const char *reason)
 {
 	struct breaker *b = m->breaker;
-	int64_t decay = MAX(m->input->tick_ns - b->since_ns, 0) /
-	    (m->input->settings->decay_s * NS_PER_S);
+	int64_t decay = MAX(m->input->tick_ns - b->since_ns, 0) / S_TO_NS(BREAKER_DECAY_S);
 
 	b->level = decay >= (int64_t)b->level ? 0 : b->level - (unsigned)decay;
 	breaker_open(m, reason);

@@ -157,31 +157,6 @@ add_history(struct builder *builder, const struct scale_memory *m)
 		add(builder, "history", value_array(rows, m->n_history));
 }
 
-/* Encodes [direction, time of the last reversal]. */
-static void
-add_direction(struct builder *builder, const struct scale_memory *m)
-{
-	struct value *items = arena_array(builder->arena, 2, sizeof(*items));
-
-	items[0] = value_int(m->direction);
-	items[1] = value_int(m->reversed_ns);
-	if (m->direction != 0)
-		add(builder, "turns", value_array(items, 2));
-}
-
-static void
-direction_read(struct value list, struct scale_memory *m)
-{
-	int64_t n;
-
-	if (list.tag != VALUE_ARRAY || list.len == 0 ||
-	    !value_to_int64(list.items[0], &n) || (n != 1 && n != -1))
-		return;
-	m->direction = (int)n;
-	if (list.len > 1)
-		m->reversed_ns = number(&list.items[list.len - 1], INT64_MAX);
-}
-
 /* Encodes [agrees, since, agreed, differed]. */
 static void
 add_compared(struct builder *builder, const struct scale_memory *m)
@@ -318,7 +293,8 @@ scale_memory_value(struct arena *arena, const struct scale_memory *m)
 	add_slots(&builder, m);
 	add_u64(&builder, "start", (uint64_t)m->start_ns);
 	add_trial(&builder, &m->trial);
-	add_direction(&builder, m);
+	if (m->direction != 0)
+		add(&builder, "direction", value_int(m->direction));
 	add_events(&builder, "ups", m->ups, m->n_ups);
 	add_u64(&builder, "woken", (uint64_t)m->woken_ns);
 	add_u64(&builder, "zero", (uint64_t)m->idle_ns);
@@ -402,7 +378,9 @@ scale_memory_read(struct value map, struct scale_memory *ret, struct diag *diag)
 	}
 	lists_read(map, ret);
 	metric_state_read(map, ret);
-	direction_read(get_list(map, "turns"), ret);
+	v = value_object_find(map, "direction");
+	if (v != NULL)
+		ret->direction = value_eq(*v, value_int(1)) - value_eq(*v, value_int(-1));
 	compared_read(get_list(map, "compared"), ret);
 	return OK;
 }

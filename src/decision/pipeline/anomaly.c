@@ -61,7 +61,7 @@ target_detect_anomaly(struct target_ctx *d, uint32_t desired)
 	 * the baseline. */
 	if (object->override != NULL)
 		return;
-	if (band.days >= d->settings.anomaly_min_days &&
+	if (band.days >= BASELINE_MIN_DAYS &&
 	    baseline_is_anomalous(&band, desired,
 		d->settings.anomaly_threshold_percent,
 		d->before.anomaly.len != 0))

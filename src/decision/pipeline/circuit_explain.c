@@ -45,10 +45,9 @@ explain_evidence(const struct circuit_ctx *d, struct buf *out)
 		    d->window_s, d->stats.known_s);
 	else if (e->agents_now == 0)
 		buf_add_c(out, "no agent reports calls");
-	else if (e->coverage * 100 < (double)s->min_coverage)
-		buf_printf(out, "%.3g%% of the agents report; min_coverage is "
-		    "%lld", e->coverage * 100,
-		    (long long)s->min_coverage);
+	else if (e->coverage * 100 < COVERAGE_MIN_PERCENT)
+		buf_printf(out, "%.3g%% of the agents report, %d%% required", e->coverage * 100,
+		    COVERAGE_MIN_PERCENT);
 	else {
 		explain_calls(d, out);
 		buf_printf(out, "; min_volume is %lld",

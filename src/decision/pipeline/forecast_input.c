@@ -27,7 +27,7 @@ get_load(const struct target_ctx *d, struct value metrics, struct str name)
 {
 	const struct window_stats *window = &d->windows->short_window;
 	bool is_partial = window->known && (!window_is_complete(window) ||
-	    window->coverage * 100 < (double)d->settings.min_coverage);
+	    window->coverage * 100 < COVERAGE_MIN_PERCENT);
 
 	return is_partial && !value_defined(value_get(d->queried, value_string(name))) ? -1 :
 	    get_named(metrics, name);

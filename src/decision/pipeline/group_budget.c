@@ -14,7 +14,7 @@ target_group_claim(const struct target_ctx *d, uint32_t wanted)
 	const struct scale_input *in = &d->in;
 	uint32_t observed = !in->observed_known ? 0 :
 	    MAX(in->existing, in->requested_known ? in->requested : 0);
-	uint32_t floor = MIN(in->desired, (uint32_t)MAX(d->settings.min, 1));
+	uint32_t floor = MIN(in->desired, 1U);
 
 	/* Regent does not scale this target, so only its real size counts. */
 	if (in->observe)

@@ -127,11 +127,20 @@ circuits_value(const struct object *object)
 	return value_object_from(pairs, n);
 }
 
-/* The default is omitted, so that the inputs of earlier decisions replay unchanged. */
+/* Returns the settings that policies can read, or undefined if they have their defaults: the
+ * input is stored with every decision. */
 static struct value
-tolerance_value(int64_t percent)
+settings_value(struct arena *arena, const struct scale_settings *settings)
 {
-	return percent == 10 ? VALUE_UNDEF : value_int(percent);
+	struct scale_settings initial;
+
+	scale_settings_init(&initial);
+	if (settings->up_tolerance == initial.up_tolerance &&
+	    settings->down_tolerance == initial.down_tolerance)
+		return VALUE_UNDEF;
+	return OBJECT(arena,
+	    { "scale_down", OBJECT(arena, { "tolerance", value_int(settings->down_tolerance) }) },
+	    { "scale_up", OBJECT(arena, { "tolerance", value_int(settings->up_tolerance) }) });
 }
 
 struct value
@@ -140,15 +149,14 @@ spec_value(struct arena *arena, const struct row_target_spec *spec,
 {
 	double latency_ms, budget;
 
-	return OBJECT(arena, { "down_tolerance", tolerance_value(settings->down_tolerance) },
-	    { "max", value_int(clamp_replicas(spec->max)) },
+	return OBJECT(arena, { "max", value_int(clamp_replicas(spec->max)) },
 	    { "metrics", spec->metrics },
 	    { "min", value_int(clamp_replicas(spec->min)) },
 	    { "parameters", spec->parameters },
+	    { "settings", settings_value(arena, settings) },
 	    { "slo", !scaling_spec_slo(spec, &latency_ms, &budget) ? VALUE_UNDEF :
 	    OBJECT(arena, { "budget", metric_round(arena, budget) },
-	    { "p99_latency_ms", metric_round(arena, latency_ms) }) },
-	    { "up_tolerance", tolerance_value(settings->up_tolerance) });
+	    { "p99_latency_ms", metric_round(arena, latency_ms) }) });
 }
 
 struct value

@@ -11,8 +11,8 @@
 	BUNDLE_DECIDING_RULES(X) \
 	X(REASONS, scaling, "reasons", NOTE) \
 	X(SETTINGS, circuit, "settings", NOTE) \
-	X(RELEASE, PIPELINE_RELEASE, "deny", NOTE)
-#define PIPELINE_RELEASE "data.regent.release"
+	X(ROLLOUT, PIPELINE_ROLLOUT, "deny", NOTE)
+#define PIPELINE_ROLLOUT "data.regent.rollout"
 
 enum query {
 #define X(ident, entry, rule, type) QUERY_##ident,
@@ -44,7 +44,7 @@ struct pipeline_policy {
 	bool has_circuits; /* Any rule that can decide a circuit exists. */
 	bool has_admit_rule; /* A rule `admit` exists. */
 	bool has_settings; /* A rule `settings` for clients exists. */
-	bool has_rollout_rules; /* A rule data.regent.release.deny exists. */
+	bool has_rollout_rules; /* A rule data.regent.rollout.deny exists. */
 };
 
 /* Comparing settings (shadow.c) */
@@ -142,8 +142,6 @@ void object_fail(struct object *object, enum pipeline_failure failure,
  * the path of a bad value. */
 MUST_CHECK enum err policy_read_settings(struct pipeline_policy *policy,
     struct diag *diag);
-/* Returns the field name in `table` with the smallest edit distance to `key`. */
-const char *key_nearest(const struct row_table *table, struct str key);
 
 /* Frees the policy's setting layers. */
 void policy_free_settings(struct pipeline_policy *policy);

@@ -2,7 +2,7 @@
  * the expected metrics are stale or missing.
  *
  * A metric is expected if the spec names it, or if agents reported it within
- * missing_metric_s. The guard state records which built-in metrics were
+ * missing_metric_timeout. The guard state records which built-in metrics were
  * reported, so a restart or a leader change does not forget them. That record
  * changes only when a metric appears or disappears. */
 #include "api/wire/sample.h"

@@ -104,7 +104,7 @@ find_gap(const struct target_ctx *d)
 		    !d->memory->measured ? NULL :
 		    "the policy made no recommendation; check the target's metrics";
 	if (d->windows->long_window.known &&
-	    evidence->coverage * 100 < (double)d->settings.min_coverage)
+	    evidence->coverage * 100 < COVERAGE_MIN_PERCENT)
 		return "too few agents report metrics";
 	return NULL;
 }

@@ -10,8 +10,7 @@
  * For a target, the first defined rule of the entry point E is used:
  *
  *   E.desired_replicas  a number, rounded up
- *   E.proposals         {name: number}: the highest, or the lowest with
- *                       `prefer: cost`; while one is invalid or missing,
+ *   E.proposals         {name: number}: the highest; while one is invalid or missing,
  *                       the others can only scale out
  *   E.ratio             multiplies the ready replicas; ignored near 1
  *
@@ -36,10 +35,9 @@
  * 1. The defaults in decision/settings/settings.def.
  * 2. The bundle's data.regent.targets["*"] or data.regent.circuits["*"].
  * 3. Its entries for NAMESPACE/KIND/NAME, then REGION/NAMESPACE/KIND/NAME.
- * 4. The spec's `settings`, and a circuit spec's window_s, open_ms and so on.
+ * 4. The spec's `settings`, and a circuit spec's window, open_duration and so on.
  *
- * spec.min and spec.max always hold; the settings `min` and `max` can only
- * narrow them. A list (metrics, schedule, expects) is replaced as a whole.
+ * A group (scale_up, scale_down) is merged field by field, and a list is replaced as a whole.
  * pipeline_policy_new() rejects a bundle with invalid settings.
  *
  * An open circuit blocks scale-in of the target that it protects, matched by
@@ -430,7 +428,7 @@ struct setting_difference pipeline_compare_breakers(const struct breaker_setting
 /* Encodes `sums` as a value in `arena`. */
 struct value pipeline_comparison_value(struct arena *arena,
     const struct row_rollout_comparison *sums);
-/* Returns why data.regent.release.deny of the active `policy`, which may be NULL, stops
+/* Returns why data.regent.rollout.deny of the active `policy`, which may be NULL, stops
  * the rollout, in `arena`. Returns NULL if it does not. */
 const char *pipeline_check_rollout(const struct pipeline_policy *policy,
     const struct row_rollout *rollout, int64_t tick_ns, struct arena *arena);
@@ -491,8 +489,6 @@ void pipeline_scale_settings(const struct pipeline_policy *policy,
     struct str key, struct value spec, struct scale_settings *ret);
 /* Returns true if the policy has any rule for circuits. */
 bool pipeline_policy_has_circuits(const struct pipeline_policy *policy);
-/* Validates data.regent.release. Returns ERR_INVAL with the offending key. */
-MUST_CHECK enum err rollout_rules_validate(struct value release, struct diag *diag);
 /* Builds the input from the agent's calls in the tick's window store. The input
  * is allocated in `arena` and borrows from `local`. */
 void pipeline_local_read(const struct pipeline_tick *tick,

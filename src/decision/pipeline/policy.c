@@ -4,6 +4,8 @@
 
 #include <stdio.h>
 
+#include "base/typo_suggest.h"
+
 /* Parsing data.regent */
 
 static struct str
@@ -67,16 +69,15 @@ layers_read(enum row_object object, const char *name, struct value layers,
 	return OK;
 }
 
-const char *
+static const char *
 key_nearest(const struct row_table *table, struct str key)
 {
-	const char *best = table->fields[0].name;
+	struct nearest nearest;
 
-	for (size_t i = 1; i < table->n_fields; i++)
-		if (str_distance(key, str_from_c(table->fields[i].name)) <
-		    str_distance(key, str_from_c(best)))
-			best = table->fields[i].name;
-	return best;
+	nearest_init(&nearest, key);
+	for (size_t i = 0; i < table->n_fields; i++)
+		nearest_try(&nearest, str_from_c(table->fields[i].name));
+	return nearest.best.p;
 }
 
 enum err
@@ -85,6 +86,7 @@ policy_read_settings(struct pipeline_policy *policy, struct diag *diag)
 	struct value regent;
 	struct row_bundle_settings parts;
 	struct row_data data;
+	struct diag cause = { 0 };
 	uint32_t i;
 	enum err e;
 
@@ -106,9 +108,9 @@ policy_read_settings(struct pipeline_policy *policy, struct diag *diag)
 			    STR_ARG(key), nearest);
 	}
 	row_bundle_settings_read(regent, &parts);
-	e = rollout_rules_validate(parts.rollout_rules, diag);
+	e = rollout_rules_validate(parts.rollout, &cause);
 	if (e != OK)
-		return e;
+		return err_set(diag, e, PIPELINE_ROLLOUT ": %s", cause.text);
 	e = layers_read(ROW_TARGET, "targets", parts.targets,
 	    &policy->targets, diag);
 	return e != OK ? e : layers_read(ROW_CIRCUIT, "circuits",
@@ -160,7 +162,7 @@ policy_prepare(struct pipeline_policy *policy, const char *scaling,
 	    has_rule(policy, circuit, "open");
 	policy->has_settings = has_rule(policy, circuit, "settings");
 	policy->has_admit_rule = has_rule(policy, circuit, "admit");
-	policy->has_rollout_rules = has_rule(policy, PIPELINE_RELEASE, "deny");
+	policy->has_rollout_rules = has_rule(policy, PIPELINE_ROLLOUT, "deny");
 	policy->has_circuits = policy->has_open_rule || policy->has_admit_rule ||
 	    has_rule(policy, circuit, "allow") ||
 	    has_rule(policy, circuit, "deny");

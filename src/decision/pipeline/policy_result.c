@@ -133,7 +133,7 @@ expected_missing(struct object *object, struct value proposals,
 	return NULL;
 }
 
-/* Selects the highest or lowest usable proposal. The conflict guard blocks
+/* Selects the highest usable proposal. The conflict guard blocks
  * scale-in while one is unusable. */
 static struct scale_proposal
 merge_proposals(struct object *object, struct value proposals,
@@ -142,7 +142,6 @@ merge_proposals(struct object *object, struct value proposals,
 	struct scale_proposal ret = { .outcome = POLICY_FAILED,
 		.missing = expected_missing(object, proposals,
 		    &settings->expects) };
-	bool lowest = settings->prefer == SCALE_PREFER_COST;
 	struct buf parts = { 0 };
 	uint32_t i, n;
 
@@ -158,10 +157,7 @@ merge_proposals(struct object *object, struct value proposals,
 		if (parts.len < PIPELINE_REASON_MAX)
 			buf_printf(&parts, "%s" STR_FMT " %u",
 			    parts.len == 0 ? "" : ", ", STR_ARG(name), n);
-		if (ret.outcome != POLICY_DEFINED)
-			ret.replicas = n;
-		ret.replicas = lowest ? MIN(ret.replicas, n) :
-		    MAX(ret.replicas, n);
+		ret.replicas = MAX(ret.replicas, n);
 		ret.outcome = POLICY_DEFINED;
 	}
 	ret.parts = one_line(object->arena, buf_str(&parts));

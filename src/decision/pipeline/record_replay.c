@@ -91,7 +91,6 @@ pipeline_record(const struct pipeline_tick *tick, struct window_store *windows,
     const struct pipeline_observed *observed, struct arena *arena)
 {
 	struct value recording = VALUE_UNDEF;
-	struct scale_settings settings = { .min_bad_calls = 0 };
 	struct pipeline_result result;
 	struct row_circuit circuit;
 	struct row_target target;
@@ -100,10 +99,7 @@ pipeline_record(const struct pipeline_tick *tick, struct window_store *windows,
 
 	row_target_read(kind == ROW_TARGET ? row : VALUE_UNDEF, &target);
 	row_circuit_read(kind == ROW_CIRCUIT ? row : VALUE_UNDEF, &circuit);
-	if (kind == ROW_TARGET)
-		pipeline_scale_settings(tick->active.policy, target.key,
-		    target.spec.raw, &settings);
-	window_store_record_begin(windows, arena, (uint64_t)settings.min_bad_calls);
+	window_store_record_begin(windows, arena, kind == ROW_TARGET ? SCALE_IGNORED_BAD_CALLS : 0);
 	if (kind == ROW_TARGET)
 		pipeline_target(tick, row, observed, arena, &result);
 	else

@@ -100,7 +100,7 @@ frozen_until(const struct row_circuit *row, int64_t freeze_ns)
 
 /* Index by protected service */
 
-enum { FREEZE_MAX_S = 3600 }; /* Maximum of the setting freeze_s. */
+enum { FREEZE_MAX_S = 3600 }; /* Maximum of the setting freeze_duration. */
 
 struct index_entry {
 	struct str circuit;

@@ -35,9 +35,9 @@ expects_equal(const struct str *a, const struct str *b)
 	return str_eq(*a, *b);
 }
 
-#define COMPARE_SETTING(name, ...) \
-	if (a->name != b->name) \
-		fn(data, kind, &(struct setting_difference){ #name, { a->name, b->name } });
+#define COMPARE_SETTING(field, name, ...) \
+	if (a->field != b->field) \
+		fn(data, kind, &(struct setting_difference){ name, { a->field, b->field } });
 
 void
 scale_settings_diff(const struct scale_settings *a, const struct scale_settings *b,
@@ -46,11 +46,11 @@ scale_settings_diff(const struct scale_settings *a, const struct scale_settings 
 	const enum row_object kind = ROW_TARGET;
 
 #define TARGET COMPARE_SETTING
-#define TARGET_CHOICE COMPARE_SETTING
-#define TARGET_LIST(name, help) \
-	for (size_t i = 0; i < MAX(a->name.n, b->name.n); i++) \
-		if (a->name.n != b->name.n || !name##_equal(&a->name.rows[i], &b->name.rows[i])) { \
-			fn(data, kind, &(struct setting_difference){ #name, { 0, 0 } }); \
+#define TARGET_LIST(field, name, level, help) \
+	for (size_t i = 0; i < MAX(a->field.n, b->field.n); i++) \
+		if (a->field.n != b->field.n || \
+		    !field##_equal(&a->field.rows[i], &b->field.rows[i])) { \
+			fn(data, kind, &(struct setting_difference){ name, { 0, 0 } }); \
 			break; \
 		}
 #include "decision/settings/settings.def"
@@ -63,7 +63,6 @@ breaker_settings_diff(const struct breaker_settings *a, const struct breaker_set
 	const enum row_object kind = ROW_CIRCUIT;
 
 #define CIRCUIT COMPARE_SETTING
-#define CIRCUIT_CHOICE COMPARE_SETTING
 #include "decision/settings/settings.def"
 }
 

@@ -743,7 +743,7 @@ summarize(const struct target_ctx *d, struct pipeline_result *ret)
 	ret->has_source_error = d->has_query_error;
 	ret->actuator = agent.len != 0 ? value_string(agent) : actuator->labels;
 	ret->spec = (struct target_summary){ .min = d->in.min,
-		.max = MAX(MIN(d->in.max, (uint32_t)d->settings.max), d->in.min),
+		.max = d->in.max,
 		.changed_s = target->changed.time / NS_PER_S, .enforcing = !d->in.observe,
 		.namespace_assigned = target->namespace_assigned,
 		.self_tuning = object_is_self_tuning(&d->object),

@@ -156,14 +156,11 @@ void
 target_size_end(struct target_ctx *d, const struct scale_decision *decision)
 {
 	const struct scale_input *in = &d->in;
-	int64_t bounded = MIN(MAX((int64_t)in->desired, d->settings.min),
-	    d->settings.max);
 	/* A count above the proposal is only the old one, kept by a guard. It
 	 * is safe if the metrics suffice to show that fewer would do. */
 	bool proposed = in->proposal.outcome == POLICY_DEFINED &&
 	    (decision->raw >= decision->desired || d->memory->no_evidence_ns == 0);
-	bool instructed = decision->desired != in->desired &&
-	    decision->desired != bounded; /* By a schedule, for example. */
+	bool instructed = decision->desired != in->desired; /* By a schedule, for example. */
 
 	if (lacks_size(d) && (proposed || instructed))
 		d->size = ROW_SIZE_PROVISIONAL;

@@ -324,7 +324,7 @@ run_checks(struct rollout_analysis *a, const struct pipeline_tick *tick, struct 
 
 	/* A rollback for having more replicas would itself collapse the target. */
 	if (f->row.step == ROW_STEP_ALL)
-		limits.most_percent = UINT32_MAX;
+		limits.max_replicas_percent = UINT32_MAX;
 	compared->seconds = a->seconds;
 	f->decisions = comparison_judge(a->comparison, &limits, tick, f->arena, compared,
 	    &f->decisions_text);
@@ -365,7 +365,7 @@ static struct missing_evidence
 find_missing_evidence(const struct findings *f, uint64_t length_s)
 {
 	const struct row_rollout_rules *rules = &f->row.rules;
-	uint64_t wait_s = MIN(rules->wait_s, length_s);
+	uint64_t wait_s = MIN(rules->max_extension_s, length_s);
 	bool in_canary = f->row.step == ROW_STEP_CANARY, expected = false;
 	const char *text;
 
@@ -392,7 +392,7 @@ find_missing_evidence(const struct findings *f, uint64_t length_s)
 	}
 	/* Evidence that is on its way, such as a delayed scale-in, may outlast a short step. */
 	return (struct missing_evidence){ .text = text,
-		.wait_s = expected ? rules->wait_s : wait_s };
+		.wait_s = expected ? rules->max_extension_s : wait_s };
 }
 
 /* Returns the verdict of a step in which no check has failed. */
@@ -435,7 +435,7 @@ may_choose_canary(const struct rollout_analysis *a, const struct findings *f,
 {
 	const struct row_rollout_rules *rules = &f->row.rules;
 
-	if (value_defined(rules->canary) || value_defined(rules->canary_labels) ||
+	if (value_defined(rules->canary_objects) || value_defined(rules->canary_labels) ||
 	    rules->canary_s == 0 || f->n_stopped != 0)
 		return false;
 	if (f->row.step == ROW_STEP_SHADOW)

@@ -15,7 +15,7 @@ enum {
 	HOLD_FRACTION = 4, /* An interval also suffices if it is this part of the step. */
 	INCIDENT_HOLD_S = 180,
 	INCIDENT_LATENCY_FACTOR = 2,
-	HALVED_REPLICAS_MIN = 3, /* Smallest loss to which `halved_percent` applies. */
+	HALVED_REPLICAS_MIN = 3, /* Smallest loss to which `max_halved_targets_percent` applies. */
 };
 #define MAGNITUDE_MIN 0.01 /* Of a difference that is not numeric. */
 
@@ -505,7 +505,7 @@ judge_entry(const struct comparison *c, struct entry *entry, const struct row_ro
 
 	entry->shown = &entry->largest;
 	if (entry->verdict == ROW_VERDICT_FAILED || (entry->errors >= ROLLOUT_TICKS_MIN &&
-	    entry->errors * 100 > entry->evaluations * rules->failed_percent))
+	    entry->errors * 100 > entry->evaluations * rules->max_eval_error_percent))
 		return ROW_VERDICT_FAILED;
 	for (int kind = DIFFERENCE_KINDS - 1; kind >= 0; kind--) {
 		const struct excess *excess = entry->excesses[kind];
@@ -576,7 +576,7 @@ judge_region(const struct row_rollout_comparison *sums, const struct row_rollout
 		return ROW_VERDICT_PASSED;
 	}
 	if (n_failed == 0 && sums->ticks >= ROLLOUT_TICKS_MIN &&
-	    sums->halved * 100 > sums->targets * rules->halved_percent &&
+	    sums->halved * 100 > sums->targets * rules->max_halved_targets_percent &&
 	    sums->active >= sums->candidate + HALVED_REPLICAS_MIN * sums->ticks) {
 		*ret_reason = arena_printf(arena, "the candidate would halve %.3g%% of the targets",
 		    100.0 * (double)sums->halved / (double)sums->targets);

@@ -235,7 +235,7 @@ difference_is_healthy(const struct difference *d)
 bool
 difference_is_collapse(const struct row_rollout_rules *rules, uint64_t before, uint64_t after)
 {
-	return after < before && after * 100 < before * rules->least_percent &&
+	return after < before && after * 100 < before * rules->min_replicas_percent &&
 	    (before - after > 1 || after == 0);
 }
 
@@ -251,21 +251,21 @@ difference_exceeds(const struct difference *d, enum difference_kind kind,
 		return false;
 	switch (kind) {
 	case DIFFERENCE_CALL_SETTING:
-		return d->lost_percent > (double)rules->opened_percent;
+		return d->lost_percent > (double)rules->max_affected_calls_percent;
 	case DIFFERENCE_MORE:
 		return has_reference && candidate > d->allowed + EXTRA_REPLICAS &&
-		    candidate * 100 > MAX(d->allowed, 1U) * rules->most_percent;
+		    candidate * 100 > MAX(d->allowed, 1U) * rules->max_replicas_percent;
 	case DIFFERENCE_FEWER:
 		return has_reference && (d->needed > 1 || d->has_traffic) &&
 		    difference_is_collapse(rules, d->needed, candidate);
 	case DIFFERENCE_ADMITS:
-		return candidate == 0 && baseline > rules->opened_percent &&
+		return candidate == 0 && baseline > rules->max_affected_calls_percent &&
 		    d->bad_percent > FAILING_PERCENT && !d->nearly_opens;
 	case DIFFERENCE_REJECTS:
 		return difference_is_healthy(d) && (double)candidate >
-		    (double)baseline * LIMIT_MARGIN + (double)rules->opened_percent;
+		    (double)baseline * LIMIT_MARGIN + (double)rules->max_affected_calls_percent;
 	case DIFFERENCE_FAILURE:
-		return rules->failed_percent < 100;
+		return rules->max_eval_error_percent < 100;
 	case DIFFERENCE_SETTING:
 	case DIFFERENCE_KINDS:
 		break;
@@ -295,25 +295,13 @@ static void
 add_setting_value(const struct difference *d, enum difference_kind kind, int side, struct buf *out)
 {
 	int64_t value = d->by_kind[kind].values[side];
-	size_t n;
-	const struct setting_info *table = setting_table(&n);
-	const char *word = NULL;
+	const char *name = d->by_kind[kind].what;
 
-	if (kind == DIFFERENCE_CALL_SETTING) {
-		setting_changes_add_call_value(call_field_find(d->by_kind[kind].what),
+	if (kind == DIFFERENCE_CALL_SETTING)
+		setting_changes_add_call_value(call_field_find(name),
 		    value == 0 ? VALUE_UNDEF : value_int(value), out);
-		return;
-	}
-	for (size_t i = 0; i < n; i++)
-		if (table[i].kind == d->kind && strcmp(table[i].name, d->by_kind[kind].what) == 0)
-			word = table[i].choices;
-	if (word == NULL) {
-		buf_printf(out, "%lld", (long long)value);
-		return;
-	}
-	for (; value > 0; value--)
-		word += strcspn(word, "|") + 1;
-	buf_printf(out, "%.*s", (int)strcspn(word, "|"), word);
+	else
+		setting_format(setting_find(setting_table(d->kind), name), value, out);
 }
 
 void

@@ -51,36 +51,20 @@ setting_changes_add_call_field(const struct call_field *field, struct value befo
 
 /* Guard and breaker settings */
 
-/* `choices` is as in struct setting_info. */
-static void
-add_number(int64_t n, const char *choices, struct buf *list)
-{
-	if (choices == NULL) {
-		buf_printf(list, "%lld", (long long)n);
-		return;
-	}
-	for (; n > 0; n--)
-		choices += strcspn(choices, "|") + 1;
-	buf_printf(list, "%.*s", (int)strcspn(choices, "|"), choices);
-}
-
 static void
 add_difference(void *data, enum row_object kind, const struct setting_difference *difference)
 {
 	struct buf *list = data;
-	size_t n;
-	const struct setting_info *info = setting_table(&n);
+	const struct setting_info *info = setting_find(setting_table(kind), difference->name);
 
-	while (info->kind != kind || strcmp(info->name, difference->name) != 0)
-		info++;
 	add_name(info->name, list);
-	if (info->list) {
+	if (info->type == SETTING_LIST) {
 		buf_add_c(list, "changes");
 		return;
 	}
-	add_number(difference->values[0], info->choices, list);
+	setting_format(info, difference->values[0], list);
 	buf_add_c(list, " -> ");
-	add_number(difference->values[1], info->choices, list);
+	setting_format(info, difference->values[1], list);
 }
 
 /* Returns the layer from which the lists of `ret` borrow, which the caller frees. */

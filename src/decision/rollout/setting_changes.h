@@ -24,6 +24,6 @@ void setting_changes_add_call_value(const struct call_field *field, struct value
 void setting_changes_add_call_field(const struct call_field *field, struct value before,
     struct value after, struct buf *list);
 
-/* Returns all changes, such as "timeout 2s -> 500ms, jitter 10 -> 20", in `arena`, or "". */
+/* Returns all changes, such as "timeout 2s -> 500ms, probes 10 -> 20", in `arena`, or "". */
 const char *setting_changes(enum row_object kind, struct str key,
     const struct object_version *before, const struct object_version *after, struct arena *arena);

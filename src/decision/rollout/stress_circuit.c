@@ -2,7 +2,7 @@
  * whether it rejects calls to a healthy one, and how soon it recovers.
  *
  * The live calls are spread evenly over the agents. Their latency is exponentially
- * distributed, and each version counts the slow ones by its own `slow_ms`. The agents
+ * distributed, and each version counts the slow ones by its own threshold. The agents
  * follow a decision after the usual delay, and report their calls to the pipeline. */
 #include <math.h>
 

@@ -319,7 +319,7 @@ report_slot(const struct model *m, struct run *run, int64_t end_s, const double 
 	struct metric_gauge gauges[METRIC_GAUGES_MAX];
 	struct metric_bucket bucket = { .gauges = gauges };
 	struct metric_sums *sums = &bucket.sums;
-	int64_t length_s = settings->min_samples == 0 && settings->window_s % SLOT_S == 0 &&
+	int64_t length_s = settings->window_s % SLOT_S == 0 &&
 	    settings->short_window_s % SLOT_S == 0 ? SLOT_S : 1;
 
 	for (size_t i = 0; i < m->metrics.n && bucket.n_gauges < METRIC_GAUGES_MAX; i++) {

@@ -37,13 +37,12 @@ is_already_running(const struct scale_input *in, uint32_t n)
 
 /* Freshness and significance */
 
-/* Describes the missing evidence, or returns NULL. Few calls from reporting
- * agents mean an idle target, so they do not set *ret_no_data. */
+/* Describes the missing evidence, or returns NULL. Sets *ret_no_data unless
+ * enough agents report. */
 static const char *
 find_missing_evidence(const struct guard_ctx *g, bool *ret_no_data)
 {
 	const struct decision_evidence *e = &g->input->evidence;
-	const struct scale_settings *s = g->input->settings;
 
 	*ret_no_data = true;
 	if (!e->warm)
@@ -55,18 +54,15 @@ find_missing_evidence(const struct guard_ctx *g, bool *ret_no_data)
 		    "no result", e->failed_queries);
 	if (e->agents_now == 0)
 		return "no agent reports metrics";
-	if (e->coverage * 100 < (double)s->min_coverage)
+	if (e->coverage * 100 < COVERAGE_MIN_PERCENT)
 		return arena_printf(g->arena,
-		    "%.0f%% of the agents report, %lld%% required",
-		    e->coverage * 100, (long long)s->min_coverage);
+		    "%.0f%% of the agents report, %d%% required",
+		    e->coverage * 100, COVERAGE_MIN_PERCENT);
 	*ret_no_data = false;
 	if (e->missing_metrics != NULL)
 		return e->missing_metrics;
 	if (e->has_unmeasured_pods)
 		return "the CPU usage of new pods is not measured yet";
-	if (e->samples < (uint64_t)s->min_samples)
-		return arena_printf(g->arena, "%llu samples, %lld required",
-		    (unsigned long long)e->samples, (long long)s->min_samples);
 	if (e->p99_overflows)
 		return "the p99 latency is above the highest bucket of its histogram; "
 		    "add a higher bucket";
@@ -117,8 +113,7 @@ has_few_calls(const struct scale_input *in)
 {
 	enum { SIGNIFICANCE_FACTOR = 100 };
 
-	return in->evidence.samples <
-	    (uint64_t)in->settings->min_bad_calls * SIGNIFICANCE_FACTOR;
+	return in->evidence.samples < SCALE_IGNORED_BAD_CALLS * SIGNIFICANCE_FACTOR;
 }
 
 /* Blocks a scale-out that the policy would not propose without its few worst calls. */
@@ -126,7 +121,7 @@ void
 guard_significance(struct guard_ctx *g)
 {
 	const struct scale_input *in = g->input;
-	uint64_t n_ignored = (uint64_t)in->settings->min_bad_calls;
+	uint64_t n_ignored = SCALE_IGNORED_BAD_CALLS;
 	struct scale_proposal retry;
 	uint32_t before = g->n;
 

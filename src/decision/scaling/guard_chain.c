@@ -73,8 +73,6 @@ memory_end(struct scale_memory *m, const struct scale_input *in,
 	else
 		events_add(m->downs, &m->n_downs, in->desired - d->desired,
 		    in->tick_ns, period);
-	if (m->direction == -direction)
-		m->reversed_ns = in->tick_ns;
 	m->direction = direction;
 	m->scaled_ns = in->tick_ns;
 	m->progress_ns = 0;

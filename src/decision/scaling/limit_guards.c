@@ -39,23 +39,12 @@ slots_drop(struct scale_memory *m, int64_t until_ns)
 	m->n_slots = n;
 }
 
-/* Returns the length of the scale-in window. The current tick is the first vote,
- * so one vote needs no window. */
-static int64_t
-scale_in_window_ns(const struct scale_input *in)
-{
-	const struct scale_settings *s = in->settings;
-
-	return MAX(S_TO_NS(s->scale_down_stabilization_s),
-	    s->down_votes > 1 ? s->down_votes * in->period_ns : 0);
-}
-
 void
 guard_stabilization(struct guard_ctx *g)
 {
 	const struct scale_input *in = g->input;
 	int64_t up_ns = S_TO_NS(in->settings->scale_up_stabilization_s);
-	int64_t down_ns = scale_in_window_ns(in);
+	int64_t down_ns = S_TO_NS(in->settings->scale_down_stabilization_s);
 	int64_t window_ns = MAX(up_ns, down_ns), now = in->tick_ns;
 	uint32_t low = g->n, high = g->n, before = g->n;
 	struct scale_memory *m = g->memory;
@@ -258,8 +247,6 @@ cool_down(struct guard_ctx *g, const char *event, int64_t event_ns, int64_t cool
 	    (long long)(age_ns / NS_PER_S), (long long)cooldown_s));
 }
 
-/* Scale-out is never blocked, so the cooldown after a reversal allows two changes
- * of direction per flap_period_s. */
 void
 guard_cooldown(struct guard_ctx *g)
 {
@@ -270,8 +257,6 @@ guard_cooldown(struct guard_ctx *g)
 	if (g->n >= g->input->desired)
 		return;
 	cool_down(g, "last change", m->scaled_ns, s->cooldown_s);
-	if (m->direction > 0)
-		cool_down(g, "scale-in reversed", m->reversed_ns, s->flap_period_s);
 	cool_down(g, "traffic dropped", m->dropped_ns, s->drop_s);
 }
 
@@ -324,14 +309,14 @@ why_not_zero(const struct guard_ctx *g)
 	const struct scale_input *in = g->input;
 	int64_t woken_ns = g->memory->woken_ns;
 
-	if (in->settings->zero != SCALE_ZERO_ALLOWED)
+	if (!in->settings->scale_to_zero)
 		return "scale to zero is not allowed";
 	if (woken_ns != 0 &&
 	    in->tick_ns - woken_ns < S_TO_NS(in->settings->window_s))
 		return "a request arrived at zero replicas";
 	if (receives_requests(in))
 		return "the target receives requests";
-	return is_cooling_down(g) ? "idle for less than zero_cooldown_s" : NULL;
+	return is_cooling_down(g) ? "idle for less than scale_to_zero_delay" : NULL;
 }
 
 /* The floors run later and take precedence. */
@@ -412,7 +397,7 @@ end_period(struct guard_ctx *g, uint32_t floor)
 {
 	const struct scale_input *in = g->input;
 	struct scale_memory *m = g->memory;
-	uint32_t n = MAX(MAX(floor, in->min), (uint32_t)in->settings->min);
+	uint32_t n = MAX(floor, in->min);
 
 	m->measured |= in->evidence.samples != 0;
 	if (m->measured || in->has_metric_source) {
@@ -465,21 +450,16 @@ guard_restore(struct guard_ctx *g)
 
 /* Bounds, freeze and override */
 
-/* The spec's bounds always hold; settings can only narrow them. */
 void
 guard_bounds(struct guard_ctx *g)
 {
 	const struct scale_input *in = g->input;
-	uint32_t low = MAX(in->min, (uint32_t)in->settings->min);
-	uint32_t high = MIN(in->max, (uint32_t)in->settings->max);
 
-	low = MIN(low, in->max);
-	high = MAX(MAX(high, in->min), low);
-	if (g->n < low) {
-		g->n = low;
+	if (g->n < in->min) {
+		g->n = in->min;
 		g->reason = "the minimum";
-	} else if (g->n > high) {
-		g->n = high;
+	} else if (g->n > in->max) {
+		g->n = in->max;
 		g->reason = "the maximum";
 	}
 }

@@ -3,8 +3,8 @@
 #include "decision/internal.h"
 
 /* Settings that may appear directly in a circuit's spec. */
-static const char *const spec_settings[] = { "window_s", "min_volume",
-	"open_ms", "max_open_ms", "permits", "strategy", "error_percent" };
+static const char *const spec_settings[] = { "window", "min_volume",
+	"open_duration", "max_open_duration", "probes", "strategy", "error_percent" };
 
 enum err
 setting_layer_from_spec(enum row_object kind, struct value spec,

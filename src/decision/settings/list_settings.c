@@ -1,12 +1,21 @@
-/* Parses the list-valued settings: metrics, schedule and expects. An error
- * message starts with the position in the list, as in ["cpu_avg"].inverse: ... */
-#include <math.h>
+/* The settings and rollout rules that are lists or maps: their parsers and JSON Schemas. An error
+ * message starts with the position in the list, as in [0].from: ... */
+#include <assert.h>
 
 #include "decision/internal.h"
 
 static const char *const day_names[] = { "sun", "mon", "tue", "wed", "thu",
 	"fri", "sat" };
 enum { ALL_DAYS = (1 << ARRAY_LEN(day_names)) - 1, DAY_MIN = 24 * 60 };
+
+enum {
+	CANARY_MAX = 64, /* Entries of canary_objects. */
+	CANARY_NAME_MAX = 200, /* Bytes per entry. */
+	CANARY_LABELS_MAX = 16,
+};
+static_assert(SETTING_LIST_MAX == 32 && SETTING_NAME_MAX == 128 && SCALE_REPLICAS_MAX == 100000 &&
+    CANARY_MAX == 64 && CANARY_NAME_MAX == 200 && CANARY_LABELS_MAX == 16,
+    "the schemas state these limits");
 
 /* The valid keys of one entry. */
 struct keys {
@@ -127,7 +136,13 @@ metrics_read(struct setting_layer *layer, struct value v, struct diag *diag)
 	return OK;
 }
 
-/* -- schedule: [{zone, days, from, to, min}] ------------------------------ */
+const struct setting_list setting_list_metrics = { metrics_read,
+	"{\"type\": \"object\", \"maxProperties\": 32, \"additionalProperties\": {"
+	"\"type\": \"object\", \"additionalProperties\": false, \"properties\": {"
+	"\"inverse\": {\"type\": \"boolean\", "
+	"\"description\": \"the value doubles when the replicas are halved\"}}}}" };
+
+/* -- schedule: [{time_zone, days, from, to, min}] ------------------------- */
 
 /* Parses a time of day such as "08:30" into minutes. "24:00" is the end of the day. */
 static enum err
@@ -180,7 +195,7 @@ static enum err
 zone_read(struct setting_layer *layer, struct value row,
     struct scale_floor *ret, struct diag *diag)
 {
-	struct value v = get(row, "zone");
+	struct value v = get(row, "time_zone");
 	char version[TZ_VERSION_MAX];
 	struct diag cause = { 0 };
 	enum err e;
@@ -191,7 +206,7 @@ zone_read(struct setting_layer *layer, struct value row,
 	if (e == OK)
 		e = tz_load(ret->zone, &ret->tz, &cause);
 	if (e != OK)
-		return err_set(diag, ERR_INVAL, ".zone: %s", cause.text);
+		return err_set(diag, ERR_INVAL, ".time_zone: %s", cause.text);
 	avec_push(layer->arena, &layer->zones, ret->tz);
 	tz_version(version);
 	if (version[0] != '\0')
@@ -203,7 +218,7 @@ static enum err
 floor_read(struct setting_layer *layer, struct value row,
     struct scale_floor *ret, struct diag *diag)
 {
-	static const char *const names[] = { "zone", "days", "from", "to",
+	static const char *const names[] = { "time_zone", "days", "from", "to",
 		"min" };
 	const struct keys keys = { names, ARRAY_LEN(names) };
 	int64_t n = 0;
@@ -247,7 +262,22 @@ schedule_read(struct setting_layer *layer, struct value v, struct diag *diag)
 	return OK;
 }
 
-/* -- expects: [NAME] ------------------------------------------------------ */
+#define TIME_OF_DAY "\"type\": \"string\", \"pattern\": \"^[0-2][0-9]:[0-5][0-9]$\""
+const struct setting_list setting_list_schedule = { schedule_read,
+	"{\"type\": \"array\", \"maxItems\": 32, \"items\": {\"type\": \"object\", "
+	"\"required\": [\"min\"], \"additionalProperties\": false, \"properties\": {"
+	"\"time_zone\": {\"type\": \"string\", "
+	"\"description\": \"IANA time zone; UTC by default\"}, "
+	"\"days\": {\"type\": \"array\", "
+	"\"items\": {\"enum\": [\"sun\", \"mon\", \"tue\", \"wed\", \"thu\", \"fri\", \"sat\"]}, "
+	"\"description\": \"days on which the period starts; all by default\"}, "
+	"\"from\": {" TIME_OF_DAY ", \"description\": \"HH:MM; 00:00 by default\"}, "
+	"\"to\": {" TIME_OF_DAY ", "
+	"\"description\": \"HH:MM; 24:00 by default; a time before `from` is on the next day\"}, "
+	"\"min\": {\"type\": \"integer\", \"minimum\": 0, \"maximum\": 100000, "
+	"\"description\": \"minimum replicas during the period\"}}}}" };
+
+/* -- required_proposals: [NAME] ------------------------------------------- */
 
 static enum err
 expects_read(struct setting_layer *layer, struct value v, struct diag *diag)
@@ -270,23 +300,43 @@ expects_read(struct setting_layer *layer, struct value v, struct diag *diag)
 	return OK;
 }
 
-/* Dispatch */
+const struct setting_list setting_list_expects = { expects_read,
+	"{\"type\": \"array\", \"maxItems\": 32, "
+	"\"items\": {\"type\": \"string\", \"minLength\": 1, \"maxLength\": 128}}" };
 
-enum err
-setting_list_read(struct setting_layer *layer, const char *name, struct value v,
-    struct diag *diag)
+/* -- The canary of a rollout, which is only checked ----------------------- */
+
+static enum err
+canary_objects_check(struct setting_layer *layer, struct value names, struct diag *diag)
 {
-	static const struct {
-		const char *name;
-		enum err (*read)(struct setting_layer *layer, struct value v,
-		    struct diag *diag);
-	} lists[] = {
-#define TARGET_LIST(name, help) { #name, name##_read },
-#include "decision/settings/settings.def"
-	};
+	bool valid = names.tag == VALUE_ARRAY && names.len <= CANARY_MAX;
 
-	for (size_t i = 0; i < ARRAY_LEN(lists); i++)
-		if (strcmp(name, lists[i].name) == 0)
-			return lists[i].read(layer, v, diag);
-	return err_set(diag, ERR_INVAL, ": unknown list setting");
+	UNUSED(layer);
+	for (uint32_t i = 0; valid && i < names.len; i++)
+		valid = names.items[i].tag == VALUE_STRING &&
+		    names.items[i].len <= CANARY_NAME_MAX &&
+		    str_find(value_str(names.items[i]), STR("/"), 0) > 0;
+	return valid ? OK : err_set(diag, ERR_INVAL, ": expected a list of at most %d entries, "
+	    "each NAMESPACE/KIND/NAME or NAMESPACE/", CANARY_MAX);
 }
+
+const struct setting_list setting_list_canary_objects = { canary_objects_check,
+	"{\"type\": \"array\", \"maxItems\": 64, "
+	"\"items\": {\"type\": \"string\", \"maxLength\": 200, \"pattern\": \"^[^/]+/\"}}" };
+
+static enum err
+canary_labels_check(struct setting_layer *layer, struct value labels, struct diag *diag)
+{
+	bool valid = labels.tag == VALUE_OBJECT && labels.len <= CANARY_LABELS_MAX;
+
+	UNUSED(layer);
+	for (uint32_t i = 0; valid && i < labels.len; i++)
+		valid = labels.pairs[i].key.tag == VALUE_STRING &&
+		    labels.pairs[i].val.tag == VALUE_STRING;
+	return valid ? OK : err_set(diag, ERR_INVAL, ": expected an object of at most %d strings, "
+	    "such as {zone: a}", CANARY_LABELS_MAX);
+}
+
+const struct setting_list setting_list_canary_labels = { canary_labels_check,
+	"{\"type\": \"object\", \"maxProperties\": 16, "
+	"\"additionalProperties\": {\"type\": \"string\"}}" };

@@ -1,230 +1,336 @@
-/* Parses and validates the settings of guards and breakers into layers, and
- * applies the layers over the defaults. settings.def lists them. */
-#include "base/deprecated.h"
+/* Parses and validates the settings of guards and breakers into layers, and applies the layers
+ * over the defaults. settings.def lists them. Rollout rules are validated in the same way. */
 #include "decision/internal.h"
+#include "value/duration.h"
 
-static const struct setting_info table[] = {
-#define TARGET(name, unit, initial, min, max, help) \
-	{ ROW_TARGET, #name, unit, help, NULL, false, initial, min, max },
-#define TARGET_CHOICE(name, words, initial, help) \
-	{ ROW_TARGET, #name, "word", help, words, false, initial, 0, 0 },
-#define TARGET_LIST(name, help) \
-	{ ROW_TARGET, #name, "list", help, NULL, true, 0, 0, 0 },
-#define CIRCUIT(name, unit, initial, min, max, help) \
-	{ ROW_CIRCUIT, #name, unit, help, NULL, false, initial, min, max },
-#define CIRCUIT_CHOICE(name, words, initial, help) \
-	{ ROW_CIRCUIT, #name, "word", help, words, false, initial, 0, 0 },
+/* Tables */
+
+enum { RULE_DURATION_MAX_S = 30 * 24 * 3600 };
+
+#define COMMON true
+#define ADVANCED false
+#define INTEGER(low, high) .type = SETTING_INTEGER, .min = low, .max = high
+#define DURATION(unit, low, high) .type = SETTING_DURATION, .unit_ns = unit, .min = low, .max = high
+#define SECONDS(low, high) DURATION(NS_PER_S, low, high)
+#define MILLISECONDS(low, high) DURATION(NS_PER_MS, low, high)
+#define BOOLEAN .type = SETTING_BOOLEAN
+#define CHOICE(words) .type = SETTING_CHOICE, .choices = words
+#define LIST(name) .type = SETTING_LIST, .list = &setting_list_##name
+
+static const struct setting_info target_rows[] = {
+#define TARGET(field, name, level, initial, type, help) \
+	{ name, help, level, initial, offsetof(struct scale_settings, field), type },
+#define TARGET_LIST(field, name, level, help) { name, help, level, LIST(field) },
 #include "decision/settings/settings.def"
 };
-
-/* The offset of each setting in its struct. */
-static const size_t offsets[] = {
-#define TARGET(name, unit, initial, min, max, help) \
-	offsetof(struct scale_settings, name),
-#define TARGET_CHOICE(name, words, initial, help) \
-	offsetof(struct scale_settings, name),
-#define TARGET_LIST(name, help) offsetof(struct scale_settings, name),
-#define CIRCUIT(name, unit, initial, min, max, help) \
-	offsetof(struct breaker_settings, name),
-#define CIRCUIT_CHOICE(name, words, initial, help) \
-	offsetof(struct breaker_settings, name),
+static const struct setting_info circuit_rows[] = {
+#define CIRCUIT(field, name, level, initial, type, help) \
+	{ name, help, level, initial, offsetof(struct breaker_settings, field), type },
 #include "decision/settings/settings.def"
 };
+static const struct setting_info rule_rows[] = {
+#define RULE_DURATION(name, initial_s, help) \
+	{ #name, help, ADVANCED, initial_s, SECONDS(0, RULE_DURATION_MAX_S) },
+#define RULE(name, initial, max, help) { #name, help, ADVANCED, initial, INTEGER(0, max) },
+#define RULE_LIST(name, help) { #name, help, ADVANCED, LIST(name) },
+#include "api/row/rollout_rules.def"
+};
 
-const struct setting_info *
-setting_table(size_t *ret_n)
+static const struct setting_table tables[] = {
+	[ROW_TARGET] = { "target setting", target_rows, ARRAY_LEN(target_rows) },
+	[ROW_CIRCUIT] = { "circuit setting", circuit_rows, ARRAY_LEN(circuit_rows) },
+};
+const struct setting_table rollout_rule_table = { "rollout rule", rule_rows, ARRAY_LEN(rule_rows) };
+
+const struct setting_table *
+setting_table(enum row_object kind)
 {
-	*ret_n = ARRAY_LEN(table);
-	return table;
+	return &tables[kind];
 }
 
-/* Unknown names */
+/* Names */
 
+struct str
+setting_group(const struct setting_info *s)
+{
+	const char *dot = strchr(s->name, '.');
+
+	return str_from(s->name, dot == NULL ? 0 : (size_t)(dot - s->name));
+}
+
+const struct setting_info *
+setting_find(const struct setting_table *table, const char *name)
+{
+	for (size_t i = 0; i < table->n; i++)
+		if (strcmp(name, table->rows[i].name) == 0)
+			return &table->rows[i];
+	return NULL;
+}
+
+/* Returns the name of a setting within its group. */
+static struct str
+leaf_name(const struct setting_info *s)
+{
+	size_t group_len = setting_group(s).len;
+
+	return str_from_c(s->name + group_len + (group_len != 0));
+}
+
+/* Returns the edit distance less the common prefix, so that a wrong suffix such as _ms does not
+ * make an unrelated short name the nearest. */
+static int
+name_distance(struct str a, struct str b)
+{
+	size_t common = 0;
+
+	while (common < MIN(a.len, b.len) && a.p[common] == b.p[common])
+		common++;
+	return (int)str_distance(a, b) - (int)common;
+}
+
+/* Suggests the nearest setting or group for `key` in `group`, which is "" at the top level. The
+ * key may be misspelled or in the wrong group, so names are compared with and without groups. */
 static enum err
-unknown(struct str name, enum row_object kind, struct diag *diag)
+unknown(const struct setting_table *table, struct arena *arena, struct str group, struct str key,
+    struct diag *diag)
 {
 	struct nearest nearest;
+	int best = INT32_MAX, best_dotted = INT32_MAX;
 
-	nearest_init(&nearest, name);
-	for (size_t i = 0; i < ARRAY_LEN(table); i++)
-		if (table[i].kind == kind)
-			nearest_try(&nearest, str_from_c(table[i].name));
-	return nearest_fail(&nearest, kind == ROW_CIRCUIT ?
-	    "circuit setting" :
-	    "target setting", diag);
+	nearest_init(&nearest, group.len == 0 ? key : str_from_c(arena_printf(arena,
+	    STR_FMT "." STR_FMT, STR_ARG(group), STR_ARG(key))));
+	for (size_t i = 0; i < 2 * table->n; i++) {
+		const struct setting_info *s = &table->rows[i / 2];
+		bool is_group = i % 2 != 0;
+		struct str name = is_group ? setting_group(s) : str_from_c(s->name);
+		int dotted = name_distance(nearest.name, name);
+		int leaf = is_group ? dotted : name_distance(key, leaf_name(s));
+		int distance = group.len != 0 ? leaf : MIN(leaf, dotted);
+
+		if (name.len == 0 || distance > best || (distance == best && dotted >= best_dotted))
+			continue;
+		best = distance;
+		best_dotted = dotted;
+		nearest.best = name;
+	}
+	if (str_eq(nearest.name, nearest.best))
+		return err_set(diag, ERR_INVAL, STR_FMT ": write a group as a map, as in "
+		    "scale_down: {stabilization: 5m}", STR_ARG(nearest.name));
+	return nearest_fail(&nearest, table->what, diag);
 }
 
 /* Scalar values */
 
+struct str
+setting_choice(const struct setting_info *s, int64_t index)
+{
+	const char *word = s->choices;
+
+	for (; index > 0 && *word != '\0'; index--) {
+		word += strcspn(word, "|");
+		word += *word == '|';
+	}
+	return str_from(word, strcspn(word, "|"));
+}
+
+struct value
+setting_value(struct arena *arena, const struct setting_info *s, int64_t n)
+{
+	if (s->type == SETTING_DURATION)
+		return n < s->min ? value_string_c("auto") : duration_value(arena, n * s->unit_ns);
+	if (s->type == SETTING_CHOICE)
+		return value_string(setting_choice(s, n));
+	return s->type == SETTING_BOOLEAN ? value_bool(n != 0) : value_int(n);
+}
+
+void
+setting_format(const struct setting_info *s, int64_t n, struct buf *out)
+{
+	struct arena *arena = arena_new();
+	struct value v = setting_value(arena, s, n);
+
+	if (v.tag == VALUE_STRING)
+		buf_add_str(out, value_str(v));
+	else
+		value_to_json(v, JSON_COMPACT, out);
+	arena_free(arena);
+}
+
 static enum err
-choice_parse(const struct setting_info *s, struct value v, int64_t *ret,
-    struct diag *diag)
+choice_parse(const struct setting_info *s, struct value v, int64_t *ret, struct diag *diag)
 {
 	struct str choice = v.tag == VALUE_STRING ? value_str(v) : STR("");
-	struct str rest = str_from_c(s->choices);
 	struct diag cause = { 0 };
 	struct nearest nearest;
 
 	nearest_init(&nearest, choice);
-	for (int64_t i = 0; rest.len != 0; i++) {
-		ptrdiff_t bar = str_find(rest, STR("|"), 0);
-		struct str known = str_from(rest.p,
-		    bar < 0 ? rest.len : (size_t)bar);
-
-		if (str_eq(choice, known)) {
+	for (int64_t i = 0; setting_choice(s, i).len != 0; i++) {
+		if (str_eq(choice, setting_choice(s, i))) {
 			*ret = i;
 			return OK;
 		}
-		nearest_try(&nearest, known);
-		rest.p += known.len + (bar >= 0);
-		rest.len -= known.len + (bar >= 0);
+		nearest_try(&nearest, setting_choice(s, i));
 	}
 	IGNORE_RESULT(nearest_fail(&nearest, "value", &cause));
-	return err_set(diag, ERR_INVAL, "%s (%s): %s", s->name, s->choices,
-	    cause.text);
-}
-
-/* Converts an integer, or a duration such as "5m" if the setting is a time. */
-static bool
-to_number(const char *unit, struct value v, int64_t *ret)
-{
-	if (v.tag == VALUE_STRING)
-		return (strcmp(unit, "s") == 0 || strcmp(unit, "ms") == 0) &&
-		    clock_parse_duration_in(value_str(v), unit, ret);
-	return value_is_number(v) && value_to_int64(v, ret);
+	return err_set(diag, ERR_INVAL, "%s (%s): %s", s->name, s->choices, cause.text);
 }
 
 static enum err
-number_parse(const struct setting_info *s, struct value v, int64_t *ret,
-    struct diag *diag)
+duration_parse(const struct setting_info *s, struct value v, int64_t *ret, struct diag *diag)
 {
-	int64_t n;
+	struct diag cause = { 0 };
 
-	if (!to_number(s->unit, v, &n) || n < s->min ||
-	    n > s->max)
-		return err_set(diag, ERR_INVAL, "%s: expected an integer from "
-		    "%lld to %lld (%s)", s->name, (long long)s->min,
-		    (long long)s->max, s->unit);
+	if (setting_allows_auto(s) && value_eq(v, value_string_c("auto")))
+		*ret = s->initial;
+	else if (duration_read(v, s->name, s->unit_ns, s->min, s->max, ret, &cause) != OK)
+		return err_set(diag, ERR_INVAL, "%s%s", cause.text,
+		    setting_allows_auto(s) ? "; the default is auto" : "");
+	return OK;
+}
+
+static enum err
+scalar_parse(const struct setting_info *s, struct value v, int64_t *ret, struct diag *diag)
+{
+	int64_t n = v.tag == VALUE_TRUE;
+
+	if (s->type == SETTING_DURATION)
+		return duration_parse(s, v, ret, diag);
+	if (s->type == SETTING_CHOICE)
+		return choice_parse(s, v, ret, diag);
+	if (s->type == SETTING_BOOLEAN && !value_is_bool(v))
+		return err_set(diag, ERR_INVAL, "%s: expected true or false", s->name);
+	if (s->type == SETTING_INTEGER &&
+	    (!value_is_number(v) || !value_to_int64(v, &n) || n < s->min || n > s->max))
+		return err_set(diag, ERR_INVAL, "%s: expected an integer from %lld to %lld",
+		    s->name, (long long)s->min, (long long)s->max);
 	*ret = n;
 	return OK;
 }
 
 /* Layers */
 
-/* Returns the setting's index, or ARRAY_LEN(table) if it is unknown. */
-static size_t
-setting_find(struct str name, enum row_object kind)
-{
-	size_t i = 0;
-
-	while (i < ARRAY_LEN(table) &&
-	    (table[i].kind != kind || !str_eq_c(name, table[i].name)))
-		i++;
-	return i;
-}
-
 static enum err
-layer_set(struct setting_layer *layer, enum row_object kind,
-    const struct value_pair *pair, struct diag *diag)
+layer_set(struct setting_layer *layer, const struct setting_info *s, struct value v,
+    struct diag *diag)
 {
-	const struct setting_info *s;
-	struct setting_set set;
+	struct setting_set set = { .info = s };
 	struct diag cause = { 0 };
-	size_t i;
 	enum err e;
 
-	if (pair->key.tag != VALUE_STRING)
-		return err_set(diag, ERR_INVAL, "settings: keys must be strings");
-	i = setting_find(deprecated_use(DEPRECATED_SETTING,
-	    value_str(pair->key)), kind);
-	if (i == ARRAY_LEN(table))
-		return unknown(value_str(pair->key), kind, diag);
-	s = &table[i];
-	if (s->list) {
-		e = setting_list_read(layer, s->name, pair->val, &cause);
-		return e == OK ? OK : err_set(diag, e, "%s%s", s->name,
-		    cause.text);
+	if (s->type == SETTING_LIST) {
+		e = s->list->read(layer, v, &cause);
+		return e == OK ? OK : err_set(diag, e, "%s%s", s->name, cause.text);
 	}
-	set.offset = offsets[i];
-	e = s->choices != NULL ? choice_parse(s, pair->val, &set.n, diag) :
-	    number_parse(s, pair->val, &set.n, diag);
+	e = scalar_parse(s, v, &set.n, diag);
 	if (e == OK)
 		avec_push(layer->arena, &layer->sets, set);
 	return e;
 }
 
-/* Pairs of settings in which the first must not exceed the second within a layer. */
-static const struct {
-	enum row_object kind;
-	const char *less, *more, *unit;
-} pairs[] = {
-	{ ROW_TARGET, "min", "max", "" },
-	{ ROW_TARGET, "short_window_s", "window_s", "s" },
-	{ ROW_CIRCUIT, "open_ms", "max_open_ms", "ms" },
-};
-
+/* Reads the members of `group`, or the top level if that is "". Groups do not nest. A layer
+ * records each member by itself, so layers merge field by field. */
 static enum err
-pairs_check(enum row_object kind, struct value map, struct diag *diag)
+layer_read(struct setting_layer *layer, const struct setting_table *table, struct str group,
+    struct value map, struct diag *diag)
 {
-	for (size_t i = 0; i < ARRAY_LEN(pairs); i++) {
-		const struct value *less = value_object_find(map,
-		    pairs[i].less);
-		const struct value *more = value_object_find(map,
-		    pairs[i].more);
-		int64_t low, high;
-
-		/* A max_open_ms of 0 means unset. */
-		if (pairs[i].kind == kind && less != NULL && more != NULL &&
-		    to_number(pairs[i].unit, *less, &low) &&
-		    to_number(pairs[i].unit, *more, &high) && low > high &&
-		    (kind == ROW_TARGET || high != 0))
-			return err_set(diag, ERR_INVAL, "%s must not exceed %s",
-			    pairs[i].less, pairs[i].more);
-	}
-	return OK;
-}
-
-/* Rejects a map that has a setting under both its name and its deprecated alias. */
-static enum err
-aliases_check(struct value map, struct diag *diag)
-{
-	for (uint32_t i = 0; map.tag == VALUE_OBJECT && i < map.len; i++) {
-		const struct deprecated_name *alias = deprecated_find(
-		    DEPRECATED_SETTING, value_str(map.pairs[i].key));
-
-		if (alias != NULL && value_object_find(map, alias->new_name) != NULL)
-			return err_set(diag, ERR_INVAL,
-			    "%s is a deprecated alias of %s: set only one of them",
-			    alias->old_name, alias->new_name);
-	}
-	return OK;
-}
-
-enum err
-setting_layer_new(enum row_object kind, struct value map,
-    struct setting_layer **ret, struct diag *diag)
-{
-	struct setting_layer *layer;
+	const struct setting_info *end = table->rows + table->n;
 	enum err e = OK;
 
-	if (value_defined(map) && map.tag != VALUE_NULL &&
-	    map.tag != VALUE_OBJECT)
-		return err_set(diag, ERR_INVAL, "settings: expected an object");
-	layer = mem_zalloc(sizeof(*layer));
+	if (map.tag != VALUE_OBJECT)
+		return err_set(diag, ERR_INVAL, STR_FMT ": expected an object",
+		    STR_ARG(group.len != 0 ? group : STR("settings")));
+	for (uint32_t k = 0; e == OK && k < map.len; k++) {
+		struct str key = map.pairs[k].key.tag == VALUE_STRING ?
+		    value_str(map.pairs[k].key) : STR("?");
+		const struct setting_info *s = table->rows;
+
+		for (; s < end; s++) {
+			struct str parent = setting_group(s);
+
+			if (str_eq(parent, group) && str_eq(leaf_name(s), key)) {
+				e = layer_set(layer, s, map.pairs[k].val, diag);
+				break;
+			}
+			if (group.len == 0 && parent.len != 0 && str_eq(parent, key)) {
+				e = layer_read(layer, table, parent, map.pairs[k].val, diag);
+				break;
+			}
+		}
+		if (s == end)
+			e = unknown(table, layer->arena, group, key, diag);
+	}
+	return e;
+}
+
+/* Returns the duration that the layer gives a setting, or -1 if it gives none or `auto`. */
+static int64_t
+layer_duration_ns(const struct setting_layer *layer, const char *name)
+{
+	for (size_t i = 0; i < layer->sets.n; i++) {
+		const struct setting_set *set = &layer->sets.items[i];
+
+		if (strcmp(set->info->name, name) == 0 && set->n >= set->info->min)
+			return set->n * set->info->unit_ns;
+	}
+	return -1;
+}
+
+static enum err
+order_check(const struct setting_layer *layer, struct diag *diag)
+{
+	static const struct {
+		const char *shorter, *longer;
+	} pairs[] = { { "short_window", "window" }, { "open_duration", "max_open_duration" } };
+
+	for (size_t i = 0; i < ARRAY_LEN(pairs); i++) {
+		int64_t longer_ns = layer_duration_ns(layer, pairs[i].longer);
+
+		if (longer_ns >= 0 && layer_duration_ns(layer, pairs[i].shorter) > longer_ns)
+			return err_set(diag, ERR_INVAL, "%s must not exceed %s", pairs[i].shorter,
+			    pairs[i].longer);
+	}
+	return OK;
+}
+
+static enum err
+layer_new(const struct setting_table *table, struct value map, struct setting_layer **ret,
+    struct diag *diag)
+{
+	struct setting_layer *layer = mem_zalloc(sizeof(*layer));
+	enum err e = OK;
+
 	layer->arena = arena_new();
-	for (uint32_t k = 0; e == OK && map.tag == VALUE_OBJECT &&
-	    k < map.len; k++)
-		e = layer_set(layer, kind, &map.pairs[k], diag);
+	if (value_defined(map) && map.tag != VALUE_NULL)
+		e = layer_read(layer, table, STR(""), map, diag);
 	if (e == OK)
-		e = pairs_check(kind, map, diag);
-	if (e == OK)
-		e = aliases_check(map, diag);
+		e = order_check(layer, diag);
 	if (e != OK) {
 		setting_layer_free(layer);
 		return e;
 	}
 	*ret = layer;
 	return OK;
+}
+
+enum err
+setting_layer_new(enum row_object kind, struct value map, struct setting_layer **ret,
+    struct diag *diag)
+{
+	return layer_new(setting_table(kind), map, ret, diag);
+}
+
+enum err
+rollout_rules_validate(struct value rules, struct diag *diag)
+{
+	struct setting_layer *layer = NULL;
+	enum err e;
+
+	if (value_defined(rules) && rules.tag != VALUE_OBJECT)
+		return err_set(diag, ERR_INVAL, "expected a map of rollout rules, got %s",
+		    value_type_name(rules));
+	e = layer_new(&rollout_rule_table, rules, &layer, diag);
+	setting_layer_free(layer);
+	return e;
 }
 
 void
@@ -249,7 +355,7 @@ settings_apply(void *settings, const struct setting_layer *layer)
 {
 	for (size_t i = 0; i < layer->sets.n; i++)
 		*setting_at(settings,
-		    layer->sets.items[i].offset) = layer->sets.items[i].n;
+		    layer->sets.items[i].info->offset) = layer->sets.items[i].n;
 }
 
 /* Defaults and layering */
@@ -260,14 +366,12 @@ static const struct scale_metric default_metrics[] = {
 };
 
 static const struct scale_settings scale_initial = {
-#define TARGET(name, unit, initial, min, max, help) .name = (initial),
-#define TARGET_CHOICE(name, words, initial, help) .name = (initial),
+#define TARGET(field, name, level, initial, type, help) .field = (initial),
 #include "decision/settings/settings.def"
 	.metrics = { default_metrics, ARRAY_LEN(default_metrics) },
 };
 static const struct breaker_settings breaker_initial = {
-#define CIRCUIT(name, unit, initial, min, max, help) .name = (initial),
-#define CIRCUIT_CHOICE(name, words, initial, help) .name = (initial),
+#define CIRCUIT(field, name, level, initial, type, help) .field = (initial),
 #include "decision/settings/settings.def"
 };
 
@@ -290,9 +394,9 @@ scale_settings_apply(struct scale_settings *settings,
 	if (layer == NULL)
 		return;
 	settings_apply(settings, layer);
-#define TARGET_LIST(name, help) \
-	if (layer->has_##name) \
-		settings->name = layer->name;
+#define TARGET_LIST(field, name, level, help) \
+	if (layer->has_##field) \
+		settings->field = layer->field;
 #include "decision/settings/settings.def"
 }
 

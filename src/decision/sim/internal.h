@@ -36,7 +36,7 @@ struct sim_ctx {
 	const struct sim_run_options *options;
 	struct arena *arena; /* Lives as long as the run. */
 	int64_t now_ms;
-	int64_t slow_ms; /* The circuit's slow_ms, or else the scenario's slow_s. */
+	int64_t slow_ms; /* The circuit's slow_call_duration, or else the scenario's slow_s. */
 	struct rng rng; /* Randomness for the breaker. */
 	double cpu; /* Utilization of the ready instances in the last second; negative = unknown. */
 	bool is_silent; /* The target's agents sent no report for the last second. */

@@ -42,7 +42,7 @@ to_upper(char c)
 bool
 custom_resource_field_is_verbatim(struct str field)
 {
-	static const char *const fields[] = { "settings", "parameters", "labels",
+	static const char *const fields[] = { "parameters", "labels",
 		"queries", "gauges", "custom" };
 
 	for (size_t i = 0; i < ARRAY_LEN(fields); i++)

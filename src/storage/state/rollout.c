@@ -139,12 +139,12 @@ state_rollout_controls(const struct row_rollout *rollout, struct str key,
 
 	if (!state_rollout_in_progress(rollout) || rollout->step != ROW_STEP_CANARY)
 		return false;
-	if (release->canary.tag == VALUE_ARRAY &&
-	    is_listed(release->canary, key))
+	if (release->canary_objects.tag == VALUE_ARRAY &&
+	    is_listed(release->canary_objects, key))
 		return true;
 	if (release->canary_labels.tag == VALUE_OBJECT)
 		return has_labels(release->canary_labels, row);
-	if (release->canary.tag == VALUE_ARRAY)
+	if (release->canary_objects.tag == VALUE_ARRAY)
 		return false;
 	if (rollout->canary.tag == VALUE_ARRAY || rollout->baseline != 0) {
 		for (uint32_t i = 0; rollout->canary.tag == VALUE_ARRAY && i < rollout->canary.len;

@@ -431,9 +431,7 @@ WIRE_STRUCT(target_fields, TARGET_FIELDS)
 #define CIRCUIT_FIELDS(FIELD) \
 	FIELD(service, STR, REQUIRED, "protected service") \
 	FIELD(scope, STR, OPTIONAL, "fleet, zone or agent") \
-	FIELD(each, STR, OPTIONAL, "instance") \
-	FIELD(open_ms, I64, OPTIONAL, "initial open duration") \
-	FIELD(max_open_ms, I64, OPTIONAL, "maximum open duration; 0 = unset")
+	FIELD(each, STR, OPTIONAL, "instance")
 WIRE_STRUCT(circuit_fields, CIRCUIT_FIELDS)
 
 static enum err
@@ -513,11 +511,7 @@ state_check_circuit(struct value spec, struct diag *diag)
 	    !str_eq_c(parsed.scope, "fleet"))
 		e = err_set(diag, ERR_INVAL,
 		    "each: per-instance breakers require scope fleet");
-	if (e != OK)
-		return e;
-	if (parsed.max_open_ms != 0 && parsed.max_open_ms < parsed.open_ms)
-		return err_set(diag, ERR_INVAL, "max_open_ms is below open_ms");
-	return OK;
+	return e;
 }
 
 /* Actuator selection. The CLI uses it too, so it must not depend on the store. */

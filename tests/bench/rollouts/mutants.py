@@ -119,18 +119,20 @@ def _for_one_object(region, changed, kind, name):
 def _setting_edits(region):
     """Yields (category, kind of object, setting, value) for each valid change of a setting."""
     table = (TOP / "src/decision/settings/settings.def").read_text()
-    for macro, name, words, initial, low, high in re.findall(
-            r'(?m)^(TARGET|CIRCUIT)\w*\((\w+), "(.*?)", (-?\d+),(?: (-?\d+), (\d+),)?', table):
-        kind = "deployment" if macro == "TARGET" else "circuit"
-        active = region.bundle["data"]["regent"][SECTIONS[kind]]["*"]
-        if not high:
-            current = active.get(name, words.split("|")[int(initial)])
-            yield from (("setting", kind, name, word) for word in words.split("|") if word != current)
+    for macro, name, initial, type_, arguments in re.findall(
+            r'(?m)^(TARGET|CIRCUIT)\(\w+, "(.*?)", \w+, (-?\d+), (\w+)(?:\((.*?)\))?,', table):
+        kind, initial = "deployment" if macro == "TARGET" else "circuit", int(initial)
+        if type_ in ("CHOICE", "BOOLEAN"):
+            words = arguments.strip('"').split("|") if arguments else (False, True)
+            current = region.bundle["data"]["regent"][SECTIONS[kind]]["*"].get(name, words[initial])
+            yield from (("setting", kind, name, word) for word in words if word != current)
             continue
-        current = active.get(name, int(initial))
-        for value, factor in {_scaled(current, f, True): f for f in LARGE + SMALL}.items():
-            if current > 0 and value != current and int(low) <= value <= int(high):
-                yield "setting" if factor in LARGE else "small change", kind, name, value
+        low, high = map(int, arguments.split(","))
+        unit = {"SECONDS": "s", "MILLISECONDS": "ms"}.get(type_)
+        for value, factor in {_scaled(initial, f, True): f for f in LARGE + SMALL}.items():
+            if initial > 0 and value != initial and low <= value <= high:
+                yield ("setting" if factor in LARGE else "small change", kind, name,
+                       f"{value}{unit}" if unit else value)
 
 
 def versions(region, rng):
@@ -147,6 +149,7 @@ def versions(region, rng):
     for category, kind, setting, value in _setting_edits(region):
         key = rng.choice(region.keys(kind))
         for scope, suffix, keys in (("*", "", region.keys(kind)), (key, "@" + key.split("/")[-1], [key])):
-            bundle = _with_data(region.bundle, ("regent", SECTIONS[kind], scope, setting), value)
+            path = ("regent", SECTIONS[kind], scope, *setting.split("."))
+            bundle = _with_data(region.bundle, path, value)
             yield Version(f"{region.name}/{SECTIONS[kind]}.{setting}={value}{suffix}", category,
                           bundle, keys)

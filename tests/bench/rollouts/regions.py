@@ -29,7 +29,7 @@ class Region:
 
 def _target(name, rate, cpu=True, **spec):
     row = {"key": f"eu/shop/deployment/{name}", "desired": math.ceil(rate / 30),
-           "spec": {"min": 1, "max": 200, **spec}}
+           "spec": {"min": 2, "max": 100, **spec}}
     return {"row": row, "rate": rate, "cpu": cpu, "latency_ms": 40, "errors": 0.001}
 
 
@@ -45,7 +45,7 @@ def _region(path, targets, data, strategy):
     modules = {module: (TOP / f"policies/{file}.rego").read_text() for module, file in files.items()}
     circuits = [_circuit("payments", 90, 120, 0.004), _circuit("stock", 300, 30, 0.001),
                 _circuit("mail", 24, 250, 0.008)]
-    settings = {"targets": {"*": {"min": 2, "max": 100}}, "circuits": {"*": {"strategy": strategy}}}
+    settings = {"targets": {"*": {}}, "circuits": {"*": {"strategy": strategy}}}
     return Region(name, targets + circuits, {
         "modules": {**modules, "call_settings": CALL_SETTINGS},
         "data": {"timeouts": {"payments": 1000, "stock": 300, "mail": 2000}, "regent": settings,

@@ -3,7 +3,13 @@
 
 const STEP_TITLES = { replay: 'Replay', shadow: 'Shadow', canary: 'Canary', all: 'Watch' };
 const verdictTag = verdict => html`<span class="tag ${{ passed: 'observed', failed: 'critical', inconclusive: 'warn', running: 'policy' }[verdict] ?? 'dim'}">${verdict ?? '-'}</span>`;
-const stepLength = (rules, step) => rules?.[step === 'all' ? 'watch_s' : step + '_s'];
+const UNIT_SECONDS = { d: 86400, h: 3600, m: 60, s: 1, ms: 1e-3, us: 1e-6, ns: 1e-9 };
+
+/* Returns the seconds that the rules give a step, or undefined if they leave it to the default. */
+function stepLength(rules, step) {
+	const duration = rules?.[step === 'all' ? 'watch' : step];
+	return duration == null ? undefined : [...String(duration).matchAll(/([\d.]+)([a-z]+)/g)].reduce((sum, [, n, unit]) => sum + n * UNIT_SECONDS[unit], 0);
+}
 
 function isInProgress(rollout) { return rollout?.phase === 'going' || rollout?.phase === 'waiting'; }
 
@@ -34,14 +40,14 @@ function describeRollout(rollout) {
 function describeNextStep({ step, release: rules, compared }) {
 	const left = stepLength(rules, step) - (compared?.seconds ?? 0);
 	return step !== 'replay' && left > 0 ?
-		`If this step passes, it becomes ${step === 'shadow' && rules.canary_s !== 0 ? 'a canary' : 'active'} in ${formatDuration(left)}.` : '';
+		`If this step passes, it becomes ${step === 'shadow' && stepLength(rules, 'canary') !== 0 ? 'a canary' : 'active'} in ${formatDuration(left)}.` : '';
 }
 
 /* Renders the rollout's status for the page header. The buttons carry the version, so they cannot act on a newer rollout. */
 function viewRollout(region, rollout) {
 	if (!rollout) return null;
 	const { version, approved_by, release } = rollout, restored = Object.entries(rollout.restored ?? {});
-	const canary = release?.canary ?? (release?.canary_labels ? [JSON.stringify(release.canary_labels)] : rollout.canary ?? []);
+	const canary = release?.canary_objects ?? (release?.canary_labels ? [JSON.stringify(release.canary_labels)] : rollout.canary ?? []);
 	const shorten = list => list.slice(0, 10).join(', ') + (list.length > 10 ? ` and ${list.length - 10} more` : '');
 	const names = rollout.rolled_back ? ['abort'] : approved_by ? ['promote', 'abort'] : ['approve', 'promote', 'abort'];
 	return html`<p><b>Version ${version}</b> ${describeRollout(rollout)}</p>${renderSteps(rollout)}

@@ -487,7 +487,7 @@ set_pool_size(struct fixture *fixture, const char *n)
 	    "%s/pool", fixture->config.data_dir), n, 1, NULL), OK);
 }
 
-#define QUICK ",\"settings\":{\"progress_s\":1}"
+#define QUICK ",\"settings\":{\"progress_deadline\":\"1s\"}"
 
 static void
 drift_is_corrected_with_backoff(void **state)

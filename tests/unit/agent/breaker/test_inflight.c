@@ -105,7 +105,7 @@ hung_calls_count_as_slow_once(void **state)
 	int64_t s = BEGIN_S;
 
 	UNUSED(state);
-	begin(&fixture, "\"settings\":{\"slow_ms\":2000}");
+	begin(&fixture, "\"settings\":{\"slow_call_duration\":\"2s\"}");
 	for (; s < BEGIN_S + 10; s++) {
 		calls(&fixture, s, 10, 10);
 		second = close_second(&fixture, s);
@@ -145,7 +145,7 @@ early_hang_is_detected(void **state)
 	int64_t s = BEGIN_S;
 
 	UNUSED(state);
-	begin(&fixture, "\"settings\":{\"slow_ms\":1000}");
+	begin(&fixture, "\"settings\":{\"slow_call_duration\":\"1s\"}");
 	calls(&fixture, s, 15, 15);
 	slow += close_second(&fixture, s++).slow;
 	calls(&fixture, s, 21, 15);
@@ -168,7 +168,7 @@ end_may_arrive_before_start(void **state)
 	uint64_t slow = 0;
 
 	UNUSED(state);
-	begin(&fixture, "\"settings\":{\"slow_ms\":1000}");
+	begin(&fixture, "\"settings\":{\"slow_call_duration\":\"1s\"}");
 	assert_int_equal(inflight_end(fixture.breakers, STR(KEY), 3, tick, 30,
 	    true, S(BEGIN_S)), 0);
 	inflight_begin(fixture.breakers, STR(KEY), INFLIGHT_SHM, 3, tick, 30);
@@ -191,7 +191,7 @@ unreported_calls_are_not_hung(void **state)
 	int64_t s = BEGIN_S;
 
 	UNUSED(state);
-	begin(&fixture, "\"settings\":{\"slow_ms\":1000}");
+	begin(&fixture, "\"settings\":{\"slow_call_duration\":\"1s\"}");
 	for (; s < BEGIN_S + 200; s++) {
 		calls(&fixture, s, 12, 9);
 		slow += close_second(&fixture, s).slow;
@@ -222,7 +222,7 @@ call_without_outcome_is_abandoned(void **state)
 	fixture_stop(&fixture);
 }
 
-/* Without slow_ms, the limit follows the recent successful calls. */
+/* Without slow_call_duration, the limit follows the recent successful calls. */
 static void
 limit_adapts_to_long_calls(void **state)
 {
@@ -253,7 +253,7 @@ api_calls_are_matched_by_duration(void **state)
 	int64_t s = BEGIN_S;
 
 	UNUSED(state);
-	begin(&fixture, "\"settings\":{\"slow_ms\":3000}");
+	begin(&fixture, "\"settings\":{\"slow_call_duration\":\"3s\"}");
 	for (; s < BEGIN_S + 20; s++) {
 		inflight_begin(fixture.breakers, STR(KEY), INFLIGHT_API, 3,
 		    circuit_tick(S(s)), 5);
@@ -306,7 +306,7 @@ new_poller_is_not_hung(void **state)
 		uint64_t slow = 0;
 		int64_t s = BEGIN_S;
 
-		begin(&fixture, "\"settings\":{\"slow_ms\":3000}");
+		begin(&fixture, "\"settings\":{\"slow_call_duration\":\"3s\"}");
 		for (; s < BEGIN_S + 10; s++)
 			slow += api_calls(&fixture, s, 3, 5, 5);
 		inflight_mark_probing(fixture.breakers, STR(KEY), 4);

@@ -20,8 +20,8 @@ begin(struct fixture *fixture, const char *on_loss, const char *mode)
 	    arena_printf(fixture->arena,
 		"[{\"kind\":\"circuit\","
 		"\"key\":\"" KEY "\",\"value\":{\"state\":\"closed\",\"mode\":"
-		"\"%s\",\"generation\":3,\"spec\":{\"open_ms\":4000,\"permits\":5,"
-		"\"settings\":{\"jitter\":0}}}}]",
+		"\"%s\",\"generation\":3,\"spec\":{\"open_duration\":\"4s\",\"probes\":5,"
+		"\"settings\":{\"jitter_percent\":0}}}}]",
 		mode));
 	fixture_run_for(fixture, 50);
 }
@@ -102,7 +102,7 @@ failed_probes_double_open_time(void **state)
 	assert_int_equal(allowed, 3);
 	settle(&fixture, result.generation, false, NOW_S + 6);
 	settle(&fixture, result.generation, true, NOW_S + 6);
-	/* One failure in three exceeds probe_failures. */
+	/* One failure in three exceeds probe_error_percent. */
 	local_breaker_tick(fixture.breakers, (NOW_S + 7) * NS_PER_S);
 	result = check(&fixture, NOW_S + 7);
 	assert_false(result.allow);
@@ -316,7 +316,7 @@ trip_yields_to_the_operator_and_the_controllers(void **state)
 		"\"spec\":{\"mode\":\"observe\"}",
 		"\"spec\":{\"each\":\"instance\"}",
 		"\"spec\":{\"settings\":{\"trip_failures\":0}}",
-		"\"spec\":{\"settings\":{\"ramp_s\":5}}",
+		"\"spec\":{\"settings\":{\"ramp_step_duration\":\"5s\"}}",
 		("\"state\":\"half_open\",\"since\":1900000000000000000,"
 		    "\"permits\":{\"share\":100}"),
 	};
@@ -529,7 +529,7 @@ agent_without_a_turn_or_a_failure_probes_once(void **state)
 		bool recovered;
 		unsigned allowed;
 	} cases[] = {
-		{ "auto", 0, true, 45 }, /* Every call after `open_ms`. */
+		{ "auto", 0, true, 45 }, /* Every call after `open_duration`. */
 		{ "auto", 0, false, 1 },
 		{ "auto", 1, false, 0 },
 		{ "auto", 5, false, 0 },

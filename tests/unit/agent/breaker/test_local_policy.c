@@ -36,7 +36,7 @@ begin(struct test_case *test, const char *policy)
 	fixture->revision = 5;
 	fixture->rows = build_rows(fixture, sha256, "auto", "{\"scope\":\"agent\","
 	    "\"service\":\"pay\",\"labels\":{\"tier\":\"1\"},"
-	    "\"settings\":{\"jitter\":0}}");
+	    "\"settings\":{\"jitter_percent\":0}}");
 	fixture_open(fixture);
 	fixture_run_until(fixture, fixture_has_policy);
 	net_timer_stop(fixture->poll_timer);
@@ -169,7 +169,7 @@ policy_runs_only_when_closed_with_enough_calls(void **state)
 
 	UNUSED(state);
 	begin(&test, RULES "open := true");
-	run_second(&test, 19, 19); /* The default of quorum_volume is 20. */
+	run_second(&test, 19, 19); /* BREAKER_QUORUM_VOLUME is 20. */
 	fixture_run_for(&test.fixture, 50);
 	assert_false(has_verdict(&test.fixture));
 	assert_non_null(strstr(status(&test), "\"decided_by\":\"nothing\""));

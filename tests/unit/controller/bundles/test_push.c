@@ -445,7 +445,7 @@ staged_push_waits_while_the_watch_suspects_harm(void **state)
 	UNUSED(state);
 	put_target(m.f, "eu/shop/deployment/web", 1, 40);
 	push_replicas("4", "");
-	push_replicas("3", ",\"release\":{\"replay_s\":0,\"shadow_s\":0,\"canary_s\":0}");
+	push_replicas("3", ",\"release\":{\"replay\":0,\"shadow\":0,\"canary\":0}");
 	does(m.f, STATE_NOTE_ROLLOUT, json(m.f, "{\"region\":\"eu\",\"activation\":%llu,"
 	    "\"step\":\"all\",\"compared\":{\"outcomes\":[{\"key\":\"web\","
 	    "\"metric\":\"error_rate\",\"verdict\":\"pending\"}]}}",

@@ -428,8 +428,8 @@ start_rollout(struct scenario *p, struct rng *rng, const char *replicas,
 	}
 	/* These settings let a change take effect at once. */
 	data = json(m.f,
-	    "{\"sizes\":{%s},\"regent\":{\"release\":%s,\"targets\":"
-	    "{\"*\":{\"scale_down_stabilization_s\":0,\"cooldown_s\":0,\"down_votes\":1}}}}",
+	    "{\"sizes\":{%s},\"regent\":{\"rollout\":%s,\"targets\":"
+	    "{\"*\":{\"scale_down\":{\"stabilization\":0},\"cooldown\":0}}}}",
 	    buf_cstr(&sizes), release);
 	buf_fini(&sizes);
 	old = bundle_with("data.sizes[input.deployment]", data);
@@ -554,11 +554,11 @@ halving_version_is_never_promoted(void **state)
 		 * backtest. */
 		if (p.seed % 2 == 0)
 			assert_int_equal(roll_out_halving(&p, &rng,
-					     "{\"replay_s\":0}"),
+					     "{\"replay\":0}"),
 			    0);
 		else
 			canaries += roll_out_halving(&p, &rng,
-			    "{\"replay_s\":0,\"shadow_s\":0}");
+			    "{\"replay\":0,\"shadow\":0}");
 	}
 	assert_true(canaries > 0);
 }
@@ -573,7 +573,7 @@ equivalent_version_is_promoted(void **state)
 	UNUSED(state);
 	rng_seed(&rng, 1);
 	start_rollout(&p, &rng, "data.sizes[input.deployment] + 0",
-	    "{\"replay_s\":0,\"shadow_s\":60,\"canary_s\":60}");
+	    "{\"replay\":0,\"shadow\":\"1m\",\"canary\":\"1m\"}");
 	old = active();
 	for (int s = 0; s < 60; s++)
 		run_1_s(&p);
@@ -592,7 +592,7 @@ candidate_windows_are_subscribed(void **state)
 	struct str old = bundle_with("2", json(m.f, "{}"));
 	struct str new = bundle_with("2",
 	    json(m.f,
-		"{\"regent\":{\"targets\":{\"*\":{\"window_s\":1800}}}}"));
+		"{\"regent\":{\"targets\":{\"*\":{\"window\":\"30m\"}}}}"));
 
 	UNUSED(state);
 	put_target(m.f, "eu/a/deployment/kept", 1, 9);
@@ -604,7 +604,7 @@ candidate_windows_are_subscribed(void **state)
 			"{\"region\":\"eu\",\"sha256\":\"%s\",\"size\":%zu,"
 			"\"activate\":true%s}",
 			upload_bundle(archive), archive.len,
-			i == 0 ? "" : ",\"release\":{\"replay_s\":0}"));
+			i == 0 ? "" : ",\"release\":{\"replay\":0}"));
 		run_30_s();
 		assert_int_equal(
 		    window_store_retention_s(windows_store(m.windows)) >= 1800,
@@ -623,8 +623,8 @@ empty_canary_holds_the_rollout(void **state)
 	UNUSED(state);
 	rng_seed(&rng, 1);
 	start_rollout(&p, &rng, "data.sizes[input.deployment] + 0",
-	    "{\"replay_s\":0,\"shadow_s\":0,\"canary_s\":20,"
-	    "\"canary\":[\"shop/deployment/none\"]}");
+	    "{\"replay\":0,\"shadow\":0,\"canary\":\"20s\","
+	    "\"canary_objects\":[\"shop/deployment/none\"]}");
 	for (int s = 0; s < 60; s++)
 		run_1_s(&p);
 	assert_int_equal(rollout().phase, ROW_WAITING);

@@ -157,7 +157,7 @@ a_spec_is_checked_before_it_is_proposed(void **state)
 		{ "target put", "{\"min\":1}", "\"max\" is missing" },
 		{ "target put", "{\"min\":3,\"max\":2}", "min (3) is above" },
 		{ "target put", "{\"min\":1,\"max\":2,\"settings\":"
-		    "{\"up_percenz\":1}}", "up_percent" },
+		    "{\"up_percenz\":1}}", "scale_up.percent" },
 		{ "circuit put", "{}", "\"service\" is missing" },
 		{ "circuit put", "{\"service\":\"a\",\"scope\":\"world\"}",
 		    "\"fleet\", \"zone\" or \"agent\"" },

@@ -236,7 +236,7 @@ static void
 backtest_without_history_waits_if_it_is_the_only_step(void **state)
 {
 	UNUSED(state);
-	rules = "\"shadow_s\":0,\"canary_s\":0";
+	rules = "\"shadow\":0,\"canary\":0";
 	assert_int_equal(backtest("1").phase, ROW_WAITING);
 	assert_int_equal(rollout().verdict, ROW_VERDICT_INCONCLUSIVE);
 }

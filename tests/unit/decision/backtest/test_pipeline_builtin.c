@@ -18,7 +18,7 @@ evaluate(struct fixture *w, const char *policy, const char *expr, bool host)
 	struct rego_errors errors = { .arena = w->arena };
 	struct rego_eval eval = { .data = fixture_json(w,
 	    "{\"limits\": {\"high\": 10}, \"regent\": {\"targets\": {\"*\": "
-	    "{\"scale_down_stabilization_s\": 20, \"cooldown_s\": 0, \"down_votes\": 1},"
+	    "{\"scale_down\": {\"stabilization\": \"20s\"}, \"cooldown\": 0},"
 	    " \"eu/a/b/c\": {\"max\": 5}}}}") };
 	struct pipeline_tester *tester = NULL;
 	struct rego_policy *rego = NULL;
@@ -67,7 +67,7 @@ static const struct {
 	/* Settings come from the bundle by key, and from the spec. */
 	{ DESIRED("{\"desired\": 4, \"key\": \"eu/a/b/c\"}", "[20, 20]"),
 	    "[5,5]" },
-	{ DESIRED("{\"desired\": 4, \"settings\": {\"scale_down_stabilization_s\": 0}}",
+	{ DESIRED("{\"desired\": 4, \"settings\": {\"scale_down\": {\"stabilization\": 0}}}",
 	    "[5, 5]"), "[3,2]" },
 	/* An undefined result, and no observed replicas. */
 	{ "regent.pipeline({\"desired\": 3}, [{\"time\": 5, \"input\": {}}])",
@@ -85,7 +85,7 @@ static const struct {
 	    "[4,4]" },
 	/* Insufficient evidence. */
 	{ "[a.trace[1] | some a in regent.pipeline({\"desired\": 3, "
-	  "\"settings\": {\"scale_down_stabilization_s\": 0}}, [{\"time\": 5, "
+	  "\"settings\": {\"scale_down\": {\"stabilization\": 0}}}, [{\"time\": 5, "
 	  "\"input\": {\"metrics\": {\"load\": 1}, \"window\": "
 	  "{\"coverage\": 0.2, \"samples\": 9}}}])]",
 	    "[\"freshness 3 (20% of the agents report, 50% required)\"]" },
@@ -118,7 +118,7 @@ static const struct {
 	{ "regent.pipeline({}, {})", "invalid argument(s)" },
 	{ "regent.pipeline({\"min\": -1}, [])", "target: min" },
 	{ "regent.pipeline({\"settings\": {\"up_tolerence\": 1}}, [])",
-	    "\"up_tolerance\"" },
+	    "\"scale_up.tolerance\"" },
 	{ "regent.pipeline({\"entry\": \"nowhere\"}, [])",
 	    "target.entry: package data.nowhere does not exist" },
 	{ "regent.pipeline({\"entry\": 1}, [])", "target.entry" },
@@ -142,9 +142,9 @@ static const struct {
 	    "{\"current_replicas\": 1e300}}])", "current_replicas" },
 	{ "regent.pipeline({}, numbers.range(1, 10001))", "10000" },
 	{ "regent.pipeline({\"kind\": \"job\"}, [])", "target.kind" },
-	{ CIRCUIT("\"settings\": {\"permitz\": 1}", ""),
-	    "circuit: unknown circuit setting \"permitz\"; did you mean "
-	    "\"permits\"?" },
+	{ CIRCUIT("\"settings\": {\"probez\": 1}", ""),
+	    "circuit: unknown circuit setting \"probez\"; did you mean "
+	    "\"probes\"?" },
 	{ CIRCUIT("\"scope\": \"agent\"", ""), "circuit.scope" },
 	{ CIRCUIT("\"entry\": \"nowhere\"", ""), "circuit.entry" },
 	{ CIRCUIT("\"key\": \"pay\"", TICK("")), "circuit.key" },
@@ -208,7 +208,7 @@ invalid_step_fails_with_its_position(void **state)
 	"some i, r in " rates "]"
 #define MACHINE(settings, what, items) "[" what " | some a in " \
 	"regent.pipeline({\"kind\": \"circuit\", \"settings\": " \
-	"{\"jitter\": 0, \"open_ms\": 2000, \"ramp_s\": 0" settings "}}, " \
+	"{\"jitter_percent\": 0, \"open_duration\": \"2s\", \"ramp_step_duration\": 0" settings "}}, " \
 	items ")]"
 
 static const struct {
@@ -229,11 +229,11 @@ static const struct {
 	    ", \"probes\": {\"failed\": 2}")), "[[\"open\",1],[\"open\",1],"
 	    "[\"half_open\",1],[\"half_open\",1],[\"open\",2]]" },
 	/* Outcomes are capped at the permits. */
-	{ MACHINE(", \"permits\": 3, \"successes\": 9", "a.state",
+	{ MACHINE(", \"probes\": 3, \"probe_successes\": 9", "a.state",
 	    RATES("[0.95, 0, 0, 0]", ", \"probes\": {\"ok\": 99}")),
 	    "[\"open\",\"open\",\"half_open\",\"closed\"]" },
 	/* The ramp admits a share of the window's calls. */
-	{ MACHINE(", \"ramp_s\": 1, \"window_s\": 10",
+	{ MACHINE(", \"ramp_step_duration\": \"1s\", \"window\": \"10s\"",
 	    "object.get(a, \"permits\", a.state)", RATES(
 	    "[0.95, 0, 0, 0, 0, 0, 0]", ", \"probes\": {\"ok\": 5}")),
 	    "[\"open\",\"open\",10,10,25,50,\"closed\"]" },
@@ -273,7 +273,7 @@ static const struct {
 	{ "[a.state | some a in regent.pipeline({\"kind\": \"circuit\", "
 	  "\"key\": \"eu/shop/circuit/pay\", \"service\": \"p\", "
 	  "\"zone\": \"a\", \"labels\": {\"tier\": \"1\"}, "
-	  "\"window_s\": 20, \"entry\": \"circuit_breaker.row\"}, "
+	  "\"window\": \"20s\", \"entry\": \"circuit_breaker.row\"}, "
 	  "[{\"time\": 5000000000, \"input\": {}, \"agents\": {\"a\": "
 	  "{\"requests\": 200, \"errors\": 50, \"slow\": 100}}}])]",
 	    "[\"half_open\"]" },

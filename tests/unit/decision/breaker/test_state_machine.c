@@ -128,7 +128,7 @@ quorum_must_hold_without_worst_agent(void **state)
 
 	UNUSED(state);
 	b->rest_percent = 20;
-	b->settings.quorum_volume = 1;
+	b->settings.min_volume = 1;
 	for (unsigned i = 0; i < 10; i++) {
 		b->shares[i].requests = 2;
 		b->shares[i].errors = i == 0 ? 2 : i <= 3;

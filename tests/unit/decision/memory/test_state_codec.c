@@ -41,7 +41,6 @@ random_memory(struct rng *rng)
 	if (rng_below(rng, 2) == 0)
 		m.trial = (struct scale_trial){ 6, "error_rate", 1, 2, 3, 4, 5 };
 	m.direction = (int)rng_below(rng, 3) - 1;
-	m.reversed_ns = m.direction == 0 ? 0 : (int64_t)rng_below(rng, 9);
 	m.compared = rng_below(rng, 2) == 0;
 	m.agrees = m.compared && rng_below(rng, 2) == 0;
 	m.compared_ns = m.compared ? (int64_t)rng_below(rng, 9) : 0;
@@ -74,7 +73,6 @@ state_round_trips(void **state)
 		assert_int_equal(back.readied[0].n, 2);
 		assert_memory_equal(&back.trial, &m.trial, sizeof(m.trial));
 		assert_int_equal(back.direction, m.direction);
-		assert_int_equal(back.reversed_ns, m.reversed_ns);
 		assert_int_equal(back.compared, m.compared);
 		assert_int_equal(back.agrees, m.agrees);
 		assert_true(value_eq(scale_memory_value(arena, &back), v));
@@ -98,7 +96,7 @@ largest_state_fits_in_a_decision(void **state)
 		.has_last = true, .last = SCALE_REPLICAS_MAX,
 		.n_slots = SCALE_SLOTS_MAX, .n_ups = SCALE_SLOTS_MAX,
 		.n_downs = SCALE_SLOTS_MAX, .n_history = SCALE_HISTORY_MAX,
-		.direction = 1, .reversed_ns = INT64_MAX,
+		.direction = 1,
 		.compared = true, .compared_ns = INT64_MAX };
 	struct arena *arena = arena_new();
 	struct buf bytes = { 0 };

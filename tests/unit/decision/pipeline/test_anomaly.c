@@ -4,9 +4,9 @@
 #define KEY "eu/shop/deployment/web"
 #define ROW "{\"key\": \"" KEY "\", \"desired\": 4, \"spec\": {\"max\": 99}}"
 #define AT_ONCE \
-	"{\"regent\": {\"targets\": {\"*\": {\"windows\": \"off\", " \
-	"\"scale_down_stabilization_s\": 0, \"cooldown_s\": 0, \"down_votes\": 1, " \
-	"\"flap_period_s\": 0, \"up_replicas\": 99}}}}"
+	"{\"regent\": {\"targets\": {\"*\": {\"short_window_mode\": \"none\", " \
+	"\"scale_down\": {\"stabilization\": 0}, \"cooldown\": 0, " \
+	"\"scale_up\": {\"replicas\": 99}}}}}"
 /* 12 replicas by day and 4 by night. */
 #define DAILY \
 	"package scaling\n" \

@@ -9,8 +9,8 @@
 #define CIRCUIT_ROW "{\"key\": \"" CIRCUIT "\", \"revision\": 3, \"state\":" \
 	" \"closed\", \"mode\": \"auto\", \"since\": 1600000000000000000," \
 	" \"opens\": 0, \"spec\": {\"min_volume\": 10}}"
-#define AT_ONCE "{\"regent\": {\"targets\": {\"*\": {\"scale_down_stabilization_s\": 0, " \
-	"\"cooldown_s\": 0, \"down_votes\": 1}}}}"
+#define AT_ONCE "{\"regent\": {\"targets\": {\"*\": {\"scale_down\": {\"stabilization\": 0}, " \
+	"\"cooldown\": 0}}}}"
 
 static void
 busy(struct fixture *w, const char *key)
@@ -145,7 +145,7 @@ damaged_rows_are_decided_or_left_alone(void **state)
 		"{\"key\": \"" KEY "\", \"tick\": 9223372036854775807}",
 		"{\"key\": \"" KEY "\", \"tick\": \"x\", \"memory\": 7}",
 		"{\"key\": \"" KEY "\", \"spec\": {\"depends_on\": 7},"
-		" \"memory\": {\"slots\": {}, \"turns\": [7, -1],"
+		" \"memory\": {\"slots\": {}, \"direction\": [7, -1],"
 		" \"compared\": [1, 2], \"last_ready\": -1}}",
 		"{\"key\": \"" KEY "\", \"spec\": {\"depends_on\": [7, null,"
 		" \"x\"], \"service\": 7, \"labels\": []},"

@@ -94,12 +94,12 @@ surge_scales_out_within_the_guards(void **state)
 		{ SETTINGS(""), 1, 9, 500, 0, 4 },
 		{ SETTINGS(""), 1, 9, 10, 0, 4 },
 		{ SETTINGS(""), 4, 9, 40000, 100, 6 }, /* One agent is capped, as at a tick. */
-		{ SETTINGS("\"up_replicas\": 1"), 1, 9, 800, 0, 5 },
-		{ SETTINGS("\"max\": 6"), 1, 9, 800, 0, 6 },
-		{ SETTINGS("\"windows\": \"in\""), 1, 9, 800, 0, 4 },
+		{ SETTINGS("\"scale_up\": {\"replicas\": 1}"), 1, 9, 800, 0, 5 },
+		{ TARGET("queue", ", \"max\": 6", ""), 1, 9, 800, 0, 6 },
+		{ SETTINGS("\"short_window_mode\": \"scale_down\""), 1, 9, 800, 0, 4 },
 		{ SETTINGS("\"emulate\": \"hpa\""), 1, 9, 800, 0, 4 },
-		{ SETTINGS("\"scale_up_stabilization_s\": 5"), 1, 9, 800, 0, 4 },
-		{ SETTINGS("\"scale_down_stabilization_s\": 0"), 1, 9, 800, 0, 4 },
+		{ SETTINGS("\"scale_up\": {\"stabilization\": \"5s\"}"), 1, 9, 800, 0, 4 },
+		{ SETTINGS("\"scale_down\": {\"stabilization\": 0}"), 1, 9, 800, 0, 4 },
 		{ TARGET("queue", ", \"mode\": \"observe\"", ""), 1, 9, 800, 0, 4 },
 		{ TARGET("other", "", ""), 1, 9, 800, 0, 4 },
 	};

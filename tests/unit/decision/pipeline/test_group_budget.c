@@ -211,7 +211,6 @@ claim_protects_what_a_group_may_not_take(void **state)
 	} cases[] = {
 		{ "\"min\": 2", "", 2 },
 		{ "\"min\": 0", "", 1 },
-		{ "\"min\": 2, \"settings\": {\"min\": 4}", "", 4 },
 		{ "\"min\": 2, \"mode\": \"observe\"", "", 7 },
 		{ "\"min\": 2", ", \"pin\": {\"kind\": \"set\", \"replicas\": 6}", 6 },
 	};

@@ -9,9 +9,8 @@
 #define SCALING "package scaling\n"
 /* Settings without delays; `more` adds further settings. */
 #define NOW(more) "{\"regent\": {\"targets\": {\"*\": {" \
-	"\"scale_down_stabilization_s\": 0, \"cooldown_s\": 0, \"drop_s\": 0, " \
-	"\"down_votes\": 1" more \
-	"}}}}"
+	"\"scale_down\": {\"stabilization\": 0}, \"cooldown\": 0, \"traffic_drop_cooldown\": 0" \
+	more "}}}}"
 #define CIRCUIT "eu/shop/circuit/payments"
 
 static void
@@ -113,8 +112,8 @@ gradual_fall_within_a_minute_is_a_drop(void **state)
 	UNUSED(state);
 	fixture_init(&w, SCALING "desired_replicas := 2 if "
 	    "input.metrics.request_rate < 1000", "{\"regent\": {\"targets\": "
-	    "{\"*\": {\"scale_down_stabilization_s\": 0, "
-	    "\"drop_s\": 420}}}}", ROW("4", ""));
+	    "{\"*\": {\"scale_down\": {\"stabilization\": 0}, "
+	    "\"traffic_drop_cooldown\": \"7m\"}}}}", ROW("4", ""));
 	for (int s = 60; s > 0; s--)
 		fixture_report(&w, "a", &(struct metric_bucket){
 		    .key = STR(KEY), .start_s = fixture_now(&w) - s,
@@ -142,7 +141,7 @@ stale_query_result_does_not_scale_out(void **state)
 		struct fixture w;
 
 		fixture_init(&w, policies[i],
-		    NOW(", \"no_help\": \"off\""),
+		    NOW(", \"scale_out_check\": false"),
 		    ROW("4", ", \"queries\": {\"p99_latency_ms\": "
 		    "\"q\"}"));
 		w.tick.queried = fixture_json(&w, "{\"" KEY "\": "
@@ -166,8 +165,8 @@ restarted_controller_detects_a_drop(void **state)
 	UNUSED(state);
 	fixture_init(&w, SCALING "desired_replicas := 2 if "
 	    "input.metrics.request_rate < 1000", "{\"regent\": {\"targets\": "
-	    "{\"*\": {\"window_s\": 10, \"scale_down_stabilization_s\": 0, "
-	    "\"drop_s\": 420}}}}", ROW("4", ""));
+	    "{\"*\": {\"window\": \"10s\", \"scale_down\": {\"stabilization\": 0}, "
+	    "\"traffic_drop_cooldown\": \"7m\"}}}}", ROW("4", ""));
 	for (int s = 30; s > 0; s--) {
 		window_store_tick(w.fleet, fixture_now(&w) - s);
 		fixture_report(&w, "a", &(struct metric_bucket){
@@ -198,7 +197,7 @@ drop_is_detected_in_queried_rate(void **state)
 			fixture_init(&w, SCALING "desired_replicas := 2 if "
 			    "input.metrics.request_rate == 100",
 			    "{\"regent\": {\"targets\": {\"*\": "
-			    "{\"scale_down_stabilization_s\": 0, \"drop_s\": 420}}}}",
+			    "{\"scale_down\": {\"stabilization\": 0}, \"traffic_drop_cooldown\": \"7m\"}}}}",
 			    ROW("6", ", \"queries\": {\"request_rate\": "
 			    "\"r\"}"));
 			w.tick.queried = fixture_json(&w, arena_printf(w.arena,
@@ -224,7 +223,7 @@ scale_in_is_projected_through_the_policy(void **state)
 	    "floor(input.current_replicas / 2) if input.metrics.cpu_avg < 0.4\n"
 	    "desired_replicas := input.current_replicas * 2 if "
 	    "input.metrics.cpu_avg > 0.6",
-	    NOW(", \"down_percent\": 100"), ROW("10", ""));
+	    NOW(""), ROW("10", ""));
 	report(&w, 60, 0, 0, 0.35);
 	/* The load would be 0.7 with 5 replicas, and 0.583 with 6. */
 	assert_int_equal(decide(&w, 10), 6);
@@ -236,7 +235,7 @@ scale_in_is_projected_through_the_policy(void **state)
 static void
 expected_proposals_that_are_missing_hold_scale_in(void **state)
 {
-	static const char data[] = NOW(", \"expects\": [\"cpu\", \"queue\"]");
+	static const char data[] = NOW(", \"required_proposals\": [\"cpu\", \"queue\"]");
 	struct fixture w;
 
 	UNUSED(state);
@@ -429,7 +428,7 @@ limiting_reason_is_recorded_once_per_change(void **state)
 	fixture_init(&w, SCALING "desired_replicas := 2 if "
 	    "input.metrics.cpu_avg < 0.5\ndesired_replicas := \"x\" if "
 	    "input.metrics.cpu_avg >= 0.5", "{\"regent\": {\"targets\": "
-	    "{\"*\": {\"window_s\": 10, \"down_votes\": 1}}}}", ROW("6", ""));
+	    "{\"*\": {\"window\": \"10s\"}}}}", ROW("6", ""));
 	for (size_t i = 0; i < ARRAY_LEN(cpu); i++) {
 		report(&w, 10, 0, 0, cpu[i]);
 		assert_int_equal(decide(&w, 6), 6);
@@ -491,7 +490,7 @@ scale_out_that_does_not_help_stops(void **state)
 	fixture_fini(&w);
 
 	trial_init(&w, SCALING "desired_replicas := " ON_ERRORS HOLD,
-	    NOW(", \"no_help\": \"off\""));
+	    NOW(", \"scale_out_check\": false"));
 	assert_int_equal(trial_run(&w, 10, failing), 14);
 	fixture_fini(&w);
 }

@@ -49,7 +49,7 @@ loop_init(struct loop *l, uint64_t seed, bool killing)
 
 	*l = (struct loop){ .killing = killing };
 	fixture_init(&l->target, source, "{\"regent\": {\"targets\": {\"*\": "
-	    "{\"up_replicas\": 4, \"up_percent\": 100}}}}",
+	    "{\"scale_up\": {\"replicas\": 4, \"percent\": 100}}}}}",
 	    "{\"key\": \"" TARGET_KEY "\","
 	    " \"desired\": 4, \"spec\": {\"min\": 2, \"max\": 20}}");
 	fixture_init(&l->circuit, breaker_source, "{}", "{\"key\": \""

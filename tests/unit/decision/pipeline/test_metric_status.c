@@ -10,8 +10,8 @@
 #define SHRINK SCALING "desired_replicas := input.current_replicas - 1"
 /* Settings without delays; `more` adds further settings. */
 #define NOW(more) "{\"regent\": {\"targets\": {\"*\": {" \
-	"\"scale_down_stabilization_s\": 0, \"cooldown_s\": 0, \"drop_s\": 0, " \
-	"\"flap_period_s\": 0, \"down_votes\": 1" more "}}}}"
+	"\"scale_down\": {\"stabilization\": 0}, \"cooldown\": 0, \"traffic_drop_cooldown\": 0" \
+	more "}}}}"
 
 enum { CALLS = 1, LATENCY = 2, CPU = 4, GAUGE = 8, ALL = 15 };
 
@@ -275,7 +275,7 @@ removed_metric_expires_unless_the_spec_names_it(void **state)
 		struct fixture w;
 		uint32_t n;
 
-		fixture_init(&w, SHRINK, NOW(", \"missing_metric_s\": 200"), rows[named]);
+		fixture_init(&w, SHRINK, NOW(", \"missing_metric_timeout\": \"200s\""), rows[named]);
 		n = run(&w, run(&w, 50, 3, ALL), 8, CALLS | LATENCY);
 		/* A restarted controller has no samples of the metric. */
 		window_store_free(w.fleet);
@@ -391,14 +391,14 @@ late_query_result_causes_no_overshoot(void **state)
 static void
 delay_is_taken_from_offset_or_setting(void **state)
 {
-	struct loop undeclared = { "cpu_avg", "avg(x)", NOW(", \"metric_delay_s\": 0"),
+	struct loop undeclared = { "cpu_avg", "avg(x)", NOW(", \"metric_delay\": 0"),
 		180, 2, 6, 9 };
 
 	UNUSED(state);
 	assert_no_overshoot((struct loop){ "cpu_avg", "avg(rate(x[1m] offset 8m))",
 	    NOW(""), 480, 2, 6, 9 });
 	assert_no_overshoot((struct loop){ "cpu_avg", NULL,
-	    NOW(", \"metric_delay_s\": 180"), 180, 2, 6, 9 });
+	    NOW(", \"metric_delay\": \"3m\""), 180, 2, 6, 9 });
 	loop_run(&undeclared);
 	assert_true(undeclared.high >= 24);
 }
@@ -456,7 +456,7 @@ rate_query_is_not_delayed(void **state)
 	struct loop prompt = l;
 
 	UNUSED(state);
-	prompt.settings = NOW(", \"metric_delay_s\": 0");
+	prompt.settings = NOW(", \"metric_delay\": 0");
 	loop_run(&l);
 	loop_run(&prompt);
 	assert_in_range(l.reached_s, 0, prompt.reached_s + 60);
@@ -479,7 +479,7 @@ unrelated_query_does_not_delay_agent_metrics(void **state)
 /* Samples from Kubernetes */
 
 #define TRACKS(entry, settings) \
-	", \"metrics\": [" entry "], \"settings\": {\"scale_down_stabilization_s\": 0" settings "}"
+	", \"metrics\": [" entry "], \"settings\": {\"scale_down\": {\"stabilization\": 0}" settings "}"
 #define CPU_50 "{\"resource\": \"cpu\", \"utilization\": 50}"
 /* A CPU sample of pods that request one core each. */
 #define USAGE(milli, pods, more) \
@@ -544,8 +544,9 @@ samples_follow_the_hpa_unless_data_is_missing(void **state)
 	} cases[] = {
 		{ ROW("25", TRACKS(CPU_50, "")), USAGE(13999, 25, ""), 25 }, /* Truncated. */
 		{ ROW("25", TRACKS(CPU_50, "")), USAGE(14000, 25, ""), 29 }, /* In binary64. */
-		{ ROW("25", TRACKS(CPU_50, ", \"up_tolerance\": 1")), USAGE(12750, 25, ""), 26 },
-		{ ROW("25", TRACKS(CPU_50, ", \"down_tolerance\": 70")), USAGE(5000, 25, ""), 25 },
+		{ ROW("25", TRACKS(CPU_50, ", \"scale_up\": {\"tolerance\": 1}")), USAGE(12750, 25, ""), 26 },
+		{ ROW("25", ", \"metrics\": [" CPU_50 "], \"settings\": {\"scale_down\": "
+		    "{\"stabilization\": 0, \"tolerance\": 70}}"), USAGE(5000, 25, ""), 25 },
 		{ ROW("25", TRACKS(CPU_50, "")), USAGE(5000, 25, ", \"age_s\": 35"), 10 },
 		{ ROW("25", TRACKS(CPU_50, "")), USAGE(5000, 25, ", \"age_s\": 36"), 25 },
 		{ ROW("25", TRACKS(CPU_50, "")), USAGE(25000, 25, ", \"age_s\": 36"), 50 },
@@ -578,7 +579,7 @@ reports_count_only_where_they_are_the_source(void **state)
 		double cpu; /* Negative if it is missing. */
 	} cases[] = {
 		{ ROW("8", TRACKS(CPU_50, "")), USAGE(4000, 8, ""), 0.5 },
-		{ ROW("8", TRACKS(CPU_50, ", \"metric_delay_s\": 60")), USAGE(4000, 8, ""), 0.5 },
+		{ ROW("8", TRACKS(CPU_50, ", \"metric_delay\": \"1m\"")), USAGE(4000, 8, ""), 0.5 },
 		{ ROW("8", TRACKS(CPU_50, "")), FAILED, -1 },
 		{ ROW("8", TRACKS(CPU_50, "")), "{}", -1 }, /* Before the first poll. */
 		{ ROW("8", TRACKS(REPORTED_CPU, "")), USAGE(4000, 8, ""), 0.25 },

@@ -3,9 +3,9 @@
 #include "fixture.h"
 
 #define SOURCE "package scaling\ndesired_replicas := 1"
-#define DATA "{\"regent\": {\"targets\": {\"*\": {\"window_s\": 600}, " \
-	"\"shop/deployment/web\": {\"window_s\": 3600, \"short_window_s\": 30" \
-	"}}, \"circuits\": {\"*\": {\"window_s\": 90}}}}"
+#define DATA "{\"regent\": {\"targets\": {\"*\": {\"window\": \"10m\"}, " \
+	"\"shop/deployment/web\": {\"window\": \"1h\", \"short_window\": \"30s\"" \
+	"}}, \"circuits\": {\"*\": {\"window\": \"90s\"}}}}"
 
 static struct window_watch
 watch(struct fixture *w, const char *row, enum row_object kind)
@@ -33,7 +33,7 @@ windows_are_those_of_the_settings(void **state)
 	assert_int_equal(got.windows_s[1], 30);
 	assert_int_equal(got.n_agents, 0);
 	got = watch(&w, "{\"key\": \"eu/shop/deployment/other\", \"spec\": "
-	    "{\"service\": \"front\", \"settings\": {\"window_s\": 20}}}",
+	    "{\"service\": \"front\", \"settings\": {\"window\": \"20s\"}}}",
 	    ROW_TARGET);
 	assert_true(str_eq_c(got.key, "eu/shop/service/front"));
 	assert_int_equal(got.windows_s[0], 20);

@@ -42,18 +42,20 @@ settings_of_a_bundle_are_checked(void **state)
 	} bad[] = {
 		{ "{\"regent\": 1}", "data.regent: expected an object" },
 		{ "{\"regent\": {\"target\": {}}}", "unknown key \"target\"" },
-		{ "{\"regent\": {\"targets\": {\"*\": {\"maxx\": 1}}}}",
-		    "\"max\"" },
-		{ "{\"regent\": {\"targets\": {\"*\": {\"max\": \"1\"}}}}",
-		    "max" },
-		{ "{\"regent\": {\"targets\": {\"*\": {\"max\": 1.5}}}}",
-		    "max" },
-		{ "{\"regent\": {\"targets\": {\"*\": {\"max\": 1e300}}}}",
-		    "max" },
+		{ "{\"regent\": {\"targets\": {\"*\": {\"cooldown_s\": 1}}}}",
+		    "\"cooldown\"" },
+		{ "{\"regent\": {\"targets\": {\"*\": {\"cooldown\": \"1\"}}}}",
+		    "cooldown" },
+		{ "{\"regent\": {\"targets\": {\"*\": {\"cooldown\": 1.5}}}}",
+		    "cooldown" },
+		{ "{\"regent\": {\"targets\": {\"*\": {\"cooldown\": 1e300}}}}",
+		    "cooldown" },
+		{ "{\"regent\": {\"rollout\": {\"shadow_s\": 1}}}", "data.regent.rollout: unknown "
+		    "rollout rule \"shadow_s\"; did you mean \"shadow\"?" },
 		{ "{\"regent\": {\"circuits\": {\"a/circuit/b\": "
 		  "{\"max\": 1}}}}",
 		    "data.regent.circuits[\"a/circuit/b\"]: unknown" },
-		{ "{\"regent\": {\"targets\": {\"web\": {\"max\": 1}}}}",
+		{ "{\"regent\": {\"targets\": {\"web\": {}}}}",
 		    "data.regent.targets[\"web\"]: the key must be *, "
 		    "NAMESPACE/KIND/NAME" },
 		{ "{\"regent\": {\"circuits\": [1]}}", "data.regent.circuits" },
@@ -73,7 +75,9 @@ settings_of_a_bundle_are_checked(void **state)
 	}
 }
 
-/* Each layer sets `max`, so the result shows which one took precedence. */
+#define UP(n) "{\"scale_up\": {\"replicas\": " #n "}}"
+
+/* Each layer limits the step from 3 replicas, so the result shows which one took precedence. */
 static void
 more_specific_layer_takes_precedence(void **state)
 {
@@ -81,14 +85,14 @@ more_specific_layer_takes_precedence(void **state)
 		const char *targets, *spec;
 		uint32_t max;
 	} layers[] = {
-		{ "{\"*\": {\"max\": 4}}", "{}", 4 },
-		{ "{\"*\": {\"max\": 4}, \"shop/deployment/web\": "
-		    "{\"max\": 5}}", "{}", 5 },
-		{ "{\"shop/deployment/web\": {\"max\": 5}, "
-		    "\"eu/shop/deployment/web\": {\"max\": 6}}", "{}", 6 },
-		{ "{\"us/shop/deployment/web\": {\"max\": 6}}", "{}", 7 },
-		{ "{\"*\": {\"max\": 4}}", "{\"settings\": {\"max\": 5}}", 5 },
-		{ "{\"*\": {\"max\": 90}}", "{\"max\": 6}", 6 },
+		{ "{\"*\": " UP(1) "}", "{}", 4 },
+		{ "{\"*\": " UP(1) ", \"shop/deployment/web\": " UP(2) "}", "{}", 5 },
+		{ "{\"shop/deployment/web\": " UP(2) ", \"eu/shop/deployment/web\": " UP(3) "}",
+		    "{}", 6 },
+		{ "{\"us/shop/deployment/web\": " UP(3) "}", "{}", 7 },
+		{ "{\"*\": " UP(1) "}", "{\"settings\": " UP(2) "}", 5 },
+		/* The other fields of a group keep their values. */
+		{ "{\"*\": " UP(1) "}", "{\"settings\": {\"scale_up\": {\"period\": \"1m\"}}}", 4 },
 	};
 
 	UNUSED(state);
@@ -114,17 +118,17 @@ static void
 a_circuits_settings_can_be_read_without_a_tick(void **state)
 {
 	static const char data[] = "{\"regent\": {\"circuits\": {"
-	    "\"*\": {\"open_ms\": 1000, \"permits\": 4, \"jitter\": 0},"
-	    "\"shop/circuit/pay\": {\"open_ms\": 2000, \"permits\": 5},"
-	    "\"eu/shop/circuit/pay\": {\"permits\": 6},"
-	    "\"us/shop/circuit/pay\": {\"permits\": 7}}}}";
+	    "\"*\": {\"open_duration\": \"1s\", \"probes\": 4, \"jitter_percent\": 0},"
+	    "\"shop/circuit/pay\": {\"open_duration\": \"2s\", \"probes\": 5},"
+	    "\"eu/shop/circuit/pay\": {\"probes\": 6},"
+	    "\"us/shop/circuit/pay\": {\"probes\": 7}}}}";
 	struct breaker_settings settings;
 	struct fixture w;
 
 	UNUSED(state);
 	fixture_init(&w, "package nothing", data, ROW);
 	pipeline_breaker_settings(w.tick.active.policy, STR("eu/shop/circuit/pay"),
-	    fixture_json(&w, "{\"window_s\": 20, "
+	    fixture_json(&w, "{\"window\": \"20s\", "
 	    "\"settings\": {\"trip_failures\": 9}}"), &settings);
 	assert_int_equal(settings.open_ms, 2000);
 	assert_int_equal(settings.permits, 6);
@@ -149,18 +153,18 @@ an_operators_spec_is_checked(void **state)
 		const char *spec, *text; /* NULL if the spec is valid. */
 	} specs[] = {
 		{ ROW_TARGET, "{\"min\": 1, \"max\": 3}", NULL },
-		{ ROW_TARGET, "{\"settings\": {\"up_tolerance\": 5}}", NULL },
-		{ ROW_TARGET, "{\"settings\": {\"up_tolerence\": 5}}", "up_tolerance" },
+		{ ROW_TARGET, "{\"settings\": {\"scale_up\": {\"tolerance\": 5}}}", NULL },
+		{ ROW_TARGET, "{\"settings\": {\"up_tolerence\": 5}}", "scale_up.tolerance" },
 		{ ROW_TARGET, "{\"min\": 4, \"max\": 3}", "min 4 is greater "
 		    "than max 3" },
 		{ ROW_TARGET, "{\"min\": -1}", "min" },
 		{ ROW_TARGET, "{\"max\": 100001}", "max" },
 		{ ROW_TARGET, "[]", "object" },
-		{ ROW_CIRCUIT, "{\"window_s\": 20, \"settings\": {\"permits\": 3}}",
+		{ ROW_CIRCUIT, "{\"window\": \"20s\", \"settings\": {\"probes\": 3}}",
 		    NULL },
-		{ ROW_CIRCUIT, "{\"window_s\": 5}", "window_s" },
-		{ ROW_CIRCUIT, "{\"settings\": {\"permit\": 3}}", "permits" },
-		{ ROW_CIRCUIT, "{\"settings\": {\"permits\": 0}}", "permits" },
+		{ ROW_CIRCUIT, "{\"window\": \"5s\"}", "window" },
+		{ ROW_CIRCUIT, "{\"settings\": {\"probe\": 3}}", "probes" },
+		{ ROW_CIRCUIT, "{\"settings\": {\"probes\": 0}}", "probes" },
 	};
 	struct fixture w;
 

@@ -83,7 +83,7 @@ region_deny_rules_stop_a_rollout(void **state)
 
 	UNUSED(state);
 	fixture_init(&w,
-	    "package regent.release\n"
+	    "package regent.rollout\n"
 	    "deny contains sprintf(\"%d differ at %s, by %s\", "
 	    "[input.compared.differ, input.step, input.by]) if "
 	    "input.compared.differ > 0",

@@ -43,86 +43,6 @@ accepts(struct fixture *w, struct value schema, const char *json)
 	return ok;
 }
 
-static void
-assert_same_setting(struct value is, const struct setting_info *s)
-{
-	struct value words = fixture_get(is, "enum");
-	struct buf list = { 0 };
-
-	if (s->list)
-		return;
-	if (s->choices == NULL) {
-		assert_int_equal(fixture_int(is, "minimum"), s->min);
-		assert_int_equal(fixture_int(is, "maximum"), s->max);
-		assert_int_equal(fixture_int(is, "default"), s->initial);
-		return;
-	}
-	for (uint32_t i = 0; i < words.len; i++)
-		buf_printf(&list, "%s" STR_FMT, i == 0 ? "" : "|",
-		    STR_ARG(value_str(words.items[i])));
-	assert_string_equal(buf_cstr(&list), s->choices);
-	assert_true(value_eq(fixture_get(is, "default"),
-	    words.items[s->initial]));
-	buf_fini(&list);
-}
-
-static void
-settings_are_those_of_the_table(void **state)
-{
-	static const char *const of_targets[] = { "properties", "targets",
-		"additionalProperties", "properties", NULL };
-	static const char *const of_circuits[] = { "properties", "circuits",
-		"additionalProperties", "properties", NULL };
-	const struct setting_info *table;
-	size_t n;
-	struct fixture w;
-	struct value schema, targets, circuits;
-
-	UNUSED(state);
-	fixture_init(&w, NULL, NULL, "{}");
-	schema = schema_read(&w, "settings");
-	targets = value_path_c(schema, of_targets);
-	circuits = value_path_c(schema, of_circuits);
-	table = setting_table(&n);
-	assert_int_equal(targets.len + circuits.len, n);
-	for (size_t i = 0; i < n; i++) {
-		struct value is = fixture_get(table[i].kind == ROW_CIRCUIT ?
-		    circuits : targets, table[i].name);
-
-		if (!value_defined(is))
-			fail_msg("%s is missing", table[i].name);
-		assert_same_setting(is, &table[i]);
-	}
-	fixture_fini(&w);
-}
-
-static void
-rules_of_releases_are_those_of_the_table(void **state)
-{
-	static const char *const path[] = { "properties", "release", "properties",
-		NULL };
-	struct row_rollout_rules defaults;
-	struct fixture w;
-	struct value rules;
-
-	UNUSED(state);
-	fixture_init(&w, NULL, NULL, "{}");
-	rules = value_path_c(schema_read(&w, "settings"), path);
-	row_rollout_rules_read(VALUE_UNDEF, &defaults);
-#define COUNT(name, fallback, what) \
-	assert_int_equal(fixture_int(fixture_get(rules, #name), "default"), \
-	    defaults.name); \
-	assert_string_equal(fixture_text(&w, fixture_get(rules, #name), \
-	    "description"), what);
-#define ANY(name, what) \
-	assert_string_equal(fixture_text(&w, fixture_get(rules, #name), \
-	    "description"), what);
-#include "api/row/rollout_rules.def"
-#undef COUNT
-#undef ANY
-	fixture_fini(&w);
-}
-
 /* The schema and the parser accept and reject the same settings. */
 static void
 settings_are_checked_alike(void **state)
@@ -132,33 +52,35 @@ settings_are_checked_alike(void **state)
 		bool good;
 	} cases[] = {
 		{ "{}", true },
-		{ "{\"targets\": {\"*\": {\"prefer\": \"cost\","
-		  " \"scale_down_stabilization_s\": 60, \"expects\": [\"cpu\"],"
+		{ "{\"targets\": {\"*\": {\"metric_delay\": \"auto\", \"cooldown\": 0,"
+		  " \"scale_down\": {\"stabilization\": \"1m\"}, \"required_proposals\": [\"cpu\"],"
 		  " \"metrics\": {\"cpu_avg\": {\"inverse\": true}},"
-		  " \"schedule\": [{\"zone\": \"UTC\","
+		  " \"schedule\": [{\"time_zone\": \"UTC\","
 		  " \"days\": [\"mon\"], \"from\": \"08:00\", \"to\":"
 		  " \"18:00\", \"min\": 3}]}},"
-		  " \"circuits\": {\"*\": {\"permits\": 3}}}",
+		  " \"circuits\": {\"*\": {\"probes\": 3}}}",
 		    true },
 		{ "{\"target\": {}}", false },
-		{ "{\"release\": {}}", true },
-		{ "{\"release\": {\"canary\": [\"shop/\"]}}", true },
-		{ "{\"release\": {\"canary_labels\": {\"zone\": \"a\"}}}",
+		{ "{\"rollout\": {}}", true },
+		{ "{\"rollout\": {\"canary_objects\": [\"shop/\"]}}", true },
+		{ "{\"rollout\": {\"canary_labels\": {\"zone\": \"a\"}}}",
 		    true },
-		{ "{\"release\": {\"canary_labels\": {\"zone\": 1}}}", false },
-		{ "{\"release\": {\"canary_s\": -1}}", false },
-		{ "{\"release\": {\"canary_percent\": 101}}", false },
-		{ "{\"release\": {\"shadow\": 60}}", false },
-		{ "{\"targets\": {\"*\": {\"prefer\": \"speed\"}}}", false },
-		{ "{\"targets\": {\"*\": {\"permits\": 3}}}", false },
-		{ "{\"targets\": {\"*\": {\"scale_down_stabilization_s\": -1}}}", false },
-		{ "{\"targets\": {\"*\": {\"scale_down_stabilization_s\": 1.5}}}", false },
+		{ "{\"rollout\": {\"canary_labels\": {\"zone\": 1}}}", false },
+		{ "{\"rollout\": {\"canary\": -1}}", false },
+		{ "{\"rollout\": {\"canary_percent\": 101}}", false },
+		{ "{\"rollout\": {\"shadow\": 60}}", false },
+		{ "{\"targets\": {\"*\": {\"emulate\": \"speed\"}}}", false },
+		{ "{\"targets\": {\"*\": {\"probes\": 3}}}", false },
+		{ "{\"targets\": {\"*\": {\"scale_down\": {\"windows\": 0}}}}", false },
+		{ "{\"targets\": {\"*\": {\"cooldown\": 300}}}", false },
+		{ "{\"targets\": {\"*\": {\"cooldown\": \"auto\"}}}", false },
+		{ "{\"targets\": {\"*\": {\"scale_to_zero\": \"true\"}}}", false },
 		{ "{\"targets\": {\"*\": {\"metrics\": {\"x\": {\"up\": 1}}}}}",
 		    false },
-		{ "{\"targets\": {\"*\": {\"schedule\": [{\"zone\":"
+		{ "{\"targets\": {\"*\": {\"schedule\": [{\"time_zone\":"
 		  " \"UTC\"}]}}}",
 		    false },
-		{ "{\"circuits\": {\"*\": {\"jitter\": 51}}}", false },
+		{ "{\"circuits\": {\"*\": {\"jitter_percent\": 51}}}", false },
 		{ "{\"targets\": {\"shop/deployment/web\": {},"
 		  " \"eu/shop/deployment/web\": {}}, \"circuits\": {"
 		  "\"shop/circuit/pay\": {}, \"eu/shop/circuit/pay\": {}}}",
@@ -184,7 +106,7 @@ settings_are_checked_alike(void **state)
 		    arena_printf(w.arena, "{\"regent\": %s}", cases[i].regent),
 		    &diag);
 		if ((e == OK) != cases[i].good ||
-		    accepts(&w, schema_read(&w, "settings"),
+		    accepts(&w, bundle_settings_schema(w.arena),
 		    cases[i].regent) != cases[i].good)
 			fail_msg("%s: %s", cases[i].regent, diag.text);
 		fixture_fini(&w);
@@ -276,8 +198,6 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(settings_are_those_of_the_table),
-		cmocka_unit_test(rules_of_releases_are_those_of_the_table),
 		cmocka_unit_test(settings_are_checked_alike),
 		cmocka_unit_test(inputs_of_targets_obey_their_schema),
 		cmocka_unit_test(inputs_of_circuits_obey_their_schema),

@@ -7,7 +7,7 @@
 #define KEY "eu/production/deployment/checkout"
 #define SCALING "package scaling\n"
 #define AT_ONCE "{\"regent\": {\"targets\": {\"*\": " \
-	"{\"scale_down_stabilization_s\": 0, \"cooldown_s\": 0, \"down_votes\": 1}}}}"
+	"{\"scale_down\": {\"stabilization\": 0}, \"cooldown\": 0}}}}"
 
 /* Reports a minute of ten calls per second from one agent. */
 static void
@@ -338,21 +338,6 @@ input_independent_rules_cost_no_fuel(void **state)
 }
 
 static void
-cost_takes_the_lowest_proposal(void **state)
-{
-	struct fixture w;
-
-	UNUSED(state);
-	fixture_init(&w, SCALING "proposals[\"a\"] := 6\nproposals[\"b\"] := 7",
-	    "{\"regent\": {\"targets\": {\"production/deployment/checkout\": "
-	    "{\"prefer\": \"cost\"}}}}", ROW("5"));
-	busy(&w);
-	fixture_target(&w);
-	assert_int_equal(w.result.desired, 6);
-	fixture_fini(&w);
-}
-
-static void
 bundle_that_did_not_compile_keeps_the_size(void **state)
 {
 	struct fixture w;
@@ -378,8 +363,8 @@ the_operators_bounds_hold(void **state)
 
 	UNUSED(state);
 	fixture_init(&w, SCALING "desired_replicas := 100000",
-	    "{\"regent\": {\"targets\": {\"*\": {\"max\": 1000, "
-	    "\"up_replicas\": 100000}}}}", ROW("5"));
+	    "{\"regent\": {\"targets\": {\"*\": {"
+	    "\"scale_up\": {\"replicas\": 100000}}}}}", ROW("5"));
 	busy(&w);
 	fixture_target(&w);
 	assert_int_equal(w.result.desired, 20);
@@ -605,7 +590,7 @@ invalid_settings_keep_the_count(void **state)
 	assert_int_equal(w.result.failure, PIPELINE_BAD_SPEC);
 	assert_int_equal(w.result.desired, 3);
 	assert_string_equal(w.result.text, "unknown target setting "
-	    "\"up_tolerence\"; did you mean \"up_tolerance\"?");
+	    "\"up_tolerence\"; did you mean \"scale_up.tolerance\"?");
 	fixture_fini(&w);
 }
 
@@ -757,7 +742,6 @@ main(void)
 		cmocka_unit_test(a_cold_controller_only_scales_out),
 		cmocka_unit_test(steps_wait_for_the_first_observation),
 		cmocka_unit_test(unusable_results_keep_the_count),
-		cmocka_unit_test(cost_takes_the_lowest_proposal),
 		cmocka_unit_test(bundle_that_did_not_compile_keeps_the_size),
 		cmocka_unit_test(the_operators_bounds_hold),
 		cmocka_unit_test(a_step_is_not_taken_twice_while_it_is_made),

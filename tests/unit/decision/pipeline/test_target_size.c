@@ -11,9 +11,9 @@
 	"\"changed\": {\"revision\": 2}, \"spec\": {\"max\": 50, " spec "}" more "}"
 #define DECIDED ", \"decided\": {\"revision\": 7}"
 #define AT_ONCE "{\"regent\": {\"targets\": {\"*\": " \
-	"{\"scale_down_stabilization_s\": 0, \"cooldown_s\": 0, \"down_votes\": 1, " \
-	"\"drop_s\": 0, \"flap_period_s\": 0}}}}"
-#define ZERO "\"settings\": {\"zero\": \"allowed\"}"
+	"{\"scale_down\": {\"stabilization\": 0}, \"cooldown\": 0, " \
+	"\"traffic_drop_cooldown\": 0}}}}"
+#define ZERO "\"settings\": {\"scale_to_zero\": true}"
 /* T0 is 22:13:20 UTC. */
 #define SCHEDULE "\"min\": 2, \"settings\": {\"schedule\": " \
 	"[{\"from\": \"22:00\", \"to\": \"22:20\", \"min\": 5}]}"
@@ -59,7 +59,7 @@ set_field(struct fixture *w, const char *name, const char *json)
 }
 
 #define EMULATED "\"min\": 1, \"metrics\": [{\"name\": \"request_rate\", \"per_replica\": 1}], " \
-	"\"settings\": {\"emulate\": \"hpa_without_behavior\", \"up_percent\": 100}"
+	"\"settings\": {\"emulate\": \"hpa_without_behavior\", \"scale_up\": {\"percent\": 100}}"
 
 /* Only the emulated HPA may go from 1 to 4 replicas at this rate limit. */
 static void

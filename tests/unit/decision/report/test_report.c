@@ -296,7 +296,7 @@ target_that_a_guard_holds_saves_nothing(void **state)
 	UNUSED(state);
 	assert_int_equal(sim_trace_read(t.arena, STR("minute,load\n0,4\n2,4\n3,24\n60,24\n"),
 	    "t.csv", &trace, NULL), OK);
-	report = observe(&trace, CPU(70) ", \"settings\": {\"up_select\": \"disabled\"}", CPU(70));
+	report = observe(&trace, CPU(70) ", \"settings\": {\"scale_up\": {\"select\": \"disabled\"}}", CPU(70));
 	assert_true(number_at(report, REGENT) < 0.3 * number_at(report, ACTUAL));
 	assert_true(number_at(report, SAVING) < 0.5);
 	assert_true(number_at(report, "largest_differences.0.estimated_saved_replica_hours") < 0.1);

@@ -31,7 +31,7 @@ run_step_with(struct metric_sums usual, struct metric_sums shrunk, const char *f
 	w.row = fixture_json(&w, arena_printf(w.arena, "{\"key\": \"" CANARY "\", "
 	    "\"desired\": 10, \"spec\": {\"min\": 1, \"max\": 50}%s}", fields));
 	row_rollout_read(fixture_json(&w, "{\"step\": \"canary\", "
-	    "\"release\": {\"canary_s\": 60}}"), &rollout);
+	    "\"release\": {\"canary\": \"1m\"}}"), &rollout);
 	for (int t = -7; t < 100 && judgment.verdict == ROW_VERDICT_PENDING; t++) {
 		uint32_t size = (uint32_t)fixture_int(w.row, "desired");
 

@@ -12,6 +12,7 @@
 #define SLOWER(ms) BREAKER "open if input.metrics.p99_latency_ms > " #ms "\n"
 #define CALLS(settings) ERRORS(0.1) "settings := {" settings "}"
 #define TIMEOUT(ms) CALLS("\"timeout\": \"" #ms "ms\"")
+#define FLOOR(n) TARGETS("\"schedule\": [{\"min\": " #n "}]")
 #define AT "(time.now_ns() / 1e10 - 170000000)" /* The number of the tick. */
 #define STEP_DOWN(ms) WANTS "input.current_replicas - 1 if input.metrics.p99_latency_ms < " #ms \
 	"\nelse := input.current_replicas"
@@ -21,7 +22,7 @@ enum { OBJECTS_MAX = 30, EVENT_TICK = 20, EVENT_TICKS = 12, TICKS = 40 };
 struct scenario {
 	const char *baseline, *candidate;
 	const char *reason; /* A part of it. */
-	const char *data, *rules;
+	const char *data, *baseline_data, *rules;
 	int objects, replicas, ticks, election;
 	bool idle, treated;
 	/* In the event, the first object's traffic rises to these values. */
@@ -85,7 +86,7 @@ play(const struct scenario *s, struct run *r)
 	int n = MAX(s->objects, 1);
 
 	*r = (struct run){ .reason = "" };
-	fixture_init(w, s->baseline, "{}", "{}");
+	fixture_init(w, s->baseline, s->baseline_data ? s->baseline_data : "{}", "{}");
 	baseline = w->policy;
 	assert_int_equal(fixture_policy_try(w, s->candidate, s->data ? s->data : "{}", NULL), OK);
 	row_rollout_rules_read(fixture_json(w, s->rules ? s->rules : "{}"), &rules);
@@ -143,21 +144,20 @@ static void
 harm_to_one_target_fails(void **state)
 {
 	static const struct scenario cases[] = {
-		{ WANTS "10", WANTS "10", "o0: 10 -> 1 replicas", .data = TARGETS("\"max\": 1") },
-		{ WANTS "10", WANTS "10", "10 -> 50", .data = TARGETS("\"min\": 50") },
+		{ WANTS "1", WANTS "1", "o0: 10 -> 1 replicas", .baseline_data = FLOOR(10) },
+		{ WANTS "10", WANTS "10", "10 -> 50", .data = FLOOR(50) },
 		{ WANTS "10", WANTS "1 if input.deployment == \"o3\" else := 10", "o3: 10 -> 1",
 		    .objects = 30, .ticks = 3 },
 		{ WANTS "10", WANTS "1", "30 objects are beyond", .objects = 30, .ticks = 3 },
 		{ WANTS "10", WANTS "1", "10 -> 1", .treated = true, .ticks = 3 },
 		{ WANTS "10", WANTS "2", "10 -> 2", .ticks = 3,
-		    .data = TARGETS("\"down_percent\": 1, \"scale_down_stabilization_s\": 3600") },
+		    .data = TARGETS("\"scale_down\": {\"percent\": 1, \"stabilization\": \"1h\"}") },
 		{ WANTS "10", WANTS "input.current_replicas - 1", "10 -> 1 ", .ticks = 3 },
 		{ WANTS "300", WANTS "input.current_replicas - 1", "300 -> ", .replicas = 300 },
 		{ WANTS "10", WANTS "input.current_replicas + 1", "10 -> 40", .ticks = 3 },
-		{ WANTS "1", WANTS "1", "1 -> 0", .data = TARGETS("\"max\": 0"), .replicas = 1 },
 		{ WANTS "4", WANTS "2", "4 -> 2", .replicas = 4, .idle = true },
 		{ WANTS "2", WANTS "1", "halve 100%", .replicas = 2, .objects = 5 },
-		{ WANTS "10", WANTS "8", "10 -> 8", .rules = "{\"least_percent\": 90}" },
+		{ WANTS "10", WANTS "8", "10 -> 8", .rules = "{\"min_replicas_percent\": 90}" },
 		{ WANTS "input.metrics.request_rate / 10", WANTS "10", "-> 10", .rate = 900 },
 		{ WANTS "10", WANTS "10 if input.deployment != \"o7\"", "o7: evaluation breaks",
 		    .objects = 30, .ticks = 3 },
@@ -200,15 +200,15 @@ harmless_changes_pass_and_are_listed(void **state)
 		{ WANTS "6", WANTS "4", "6 -> 4", .replicas = 6 },
 		{ WANTS "2", WANTS "1", "2 -> 1", .replicas = 2 },
 		{ WANTS "1", WANTS "3", "1 -> 3", .replicas = 1 },
-		{ WANTS "0", WANTS "0", "1 -> 0", .data = TARGETS("\"zero\": \"allowed\""),
+		{ WANTS "0", WANTS "0", "1 -> 0", .data = TARGETS("\"scale_to_zero\": true"),
 		    .replicas = 1, .idle = true },
-		{ WANTS "10", WANTS "1", "10 -> 9", .data = TARGETS("\"min\": 9") },
+		{ WANTS "10", WANTS "1", "10 -> 9", .data = FLOOR(9) },
 		{ WANTS "10", WANTS "1 if " AT " == 7 else := 10", "10 -> 1", .ticks = 12 },
 		{ WANTS "10", WANTS "10 if " AT " < 2", "differ", .ticks = 12 },
 		{ STEP_DOWN(95), STEP_DOWN(108), "10 -> 9", .ticks = 12 },
 		{ WANTS "\"x\"", WANTS "3", "10 -> 3", .ticks = 5 },
-		{ WANTS "10", WANTS "10", "up_select max -> min",
-		    .data = TARGETS("\"up_select\": \"min\"") },
+		{ WANTS "10", WANTS "10", "scale_up.select max -> min",
+		    .data = TARGETS("\"scale_up\": {\"select\": \"min\"}") },
 		{ ERRORS(0.1), ERRORS(0.08), "would open", .errors = 0.09 },
 		{ ERRORS(0.45), ERRORS(0.55), "would stay closed", .errors = 0.5 },
 		{ ERRORS(0.4), ERRORS(0.55), "would stay closed", .errors = 1 },
@@ -216,9 +216,9 @@ harmless_changes_pass_and_are_listed(void **state)
 		{ TIMEOUT(2000), TIMEOUT(1800), "timeout 2s -> 1800ms", .latency_ms = 1900 },
 		{ ERRORS(0.1), CALLS("\"max_concurrency\": 50"), "none -> 50", .ticks = 5 },
 		{ ERRORS(0.1), CALLS("\"retries\": {\"max\": 2}"), "retries.max", .ticks = 5 },
-		{ ERRORS(0.1), ERRORS(0.1), "open_ms 5000 -> 6000",
-		    .data = CIRCUITS("\"open_ms\": 6000") },
-		{ ERRORS(0.1), BREAKER "open := true", "open", .rules = "{\"opened_percent\": 100}" },
+		{ ERRORS(0.1), ERRORS(0.1), "open_duration 5s -> 6s",
+		    .data = CIRCUITS("\"open_duration\": \"6s\"") },
+		{ ERRORS(0.1), BREAKER "open := true", "open", .rules = "{\"max_affected_calls_percent\": 100}" },
 	};
 
 	UNUSED(state);

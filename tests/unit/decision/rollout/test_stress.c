@@ -149,22 +149,22 @@ guard_settings_fail_only_if_they_prevent_scaling(void **state)
 		.spec = ", \"metrics\": [{\"name\": \"request_rate\", \"per_replica\": 50}]" };
 
 	UNUSED(state);
-	CHECK(&setup, { PEAK, .data = TARGETS("\"max\": 8") },
-	    { PEAK, .data = TARGETS("\"up_select\": \"disabled\""), .summary = "web: at 4 times "
+	CHECK(&setup,
+	    { PEAK, .data = TARGETS("\"scale_up\": {\"select\": \"disabled\"}"), .summary = "web: at 4 times "
 		"the load, the active version has 24 replicas after 3 min and the "
 		"candidate stays at 6" },
-	    { PEAK, .data = TARGETS("\"up_tolerance\": 1000") },
-	    { PEAK, .data = TARGETS("\"window_s\": 3600, \"windows\": \"off\"") },
-	    { PEAK, .data = TARGETS("\"scale_up_stabilization_s\": 600") },
-	    { PEAK, .data = TARGETS("\"up_replicas\": 1, \"up_period_s\": 100") },
-	    { PEAK, .data = TARGETS("\"down_select\": \"disabled\"") },
-	    { PEAK, .data = TARGETS("\"down_tolerance\": 100") },
-	    { PEAK, .data = TARGETS("\"scale_down_stabilization_s\": 3000") },
-	    { "reaction time", .data = TARGETS("\"scale_up_stabilization_s\": 100"),
+	    { PEAK, .data = TARGETS("\"scale_up\": {\"tolerance\": 1000}") },
+	    { PEAK, .data = TARGETS("\"window\": \"1h\", \"short_window_mode\": \"none\"") },
+	    { PEAK, .data = TARGETS("\"scale_up\": {\"stabilization\": \"10m\"}") },
+	    { PEAK, .data = TARGETS("\"scale_up\": {\"replicas\": 1, \"period\": \"100s\"}") },
+	    { PEAK, .data = TARGETS("\"scale_down\": {\"select\": \"disabled\"}") },
+	    { PEAK, .data = TARGETS("\"scale_down\": {\"tolerance\": 100}") },
+	    { PEAK, .data = TARGETS("\"scale_down\": {\"stabilization\": \"50m\"}") },
+	    { "reaction time", .data = TARGETS("\"scale_up\": {\"stabilization\": \"100s\"}"),
 		.held = true },
-	    { "", .data = TARGETS("\"max\": 30, \"min\": 3") },
-	    { "", .data = TARGETS("\"scale_down_stabilization_s\": 600, \"down_percent\": 10") },
-	    { "", .data = TARGETS("\"scale_up_stabilization_s\": 30, \"window_s\": 120") });
+	    { "", .data = TARGETS("\"schedule\": [{\"min\": 3}]") },
+	    { "", .data = TARGETS("\"scale_down\": {\"stabilization\": \"10m\", \"percent\": 10}") },
+	    { "", .data = TARGETS("\"scale_up\": {\"stabilization\": \"30s\"}, \"window\": \"2m\"") });
 }
 
 static void
@@ -179,7 +179,7 @@ metrics_of_every_source_follow_the_load(void **state)
 		"\"resource\": \"cpu\", \"utilization\": 100",
 	};
 	static const char *const settings[] = { "", "\"emulate\": \"hpa\"",
-		"\"window_s\": 45, \"short_window_s\": 7" };
+		"\"window\": \"45s\", \"short_window\": \"7s\"" };
 	struct setup setup = { ROW_TARGET, "scaling", { "scaling/scaling" },
 		.input = "\"metrics\": {\"cpu_avg\": 1, \"jobs\": 300, \"request_rate\": 300}, "
 		    "\"hpa_replicas\": {\"cpu_avg\": 6}" };
@@ -189,9 +189,9 @@ metrics_of_every_source_follow_the_load(void **state)
 	for (size_t i = 0; i < ARRAY_LEN(entries) * ARRAY_LEN(settings); i++) {
 		setup.spec = arena_printf(arena, ", \"metrics\": [{%s}], \"settings\": {%s}",
 		    entries[i / ARRAY_LEN(settings)], settings[i % ARRAY_LEN(settings)]);
-		CHECK(&setup, { PEAK, .data = TARGETS("\"up_select\": \"disabled\"") },
-		    { PEAK, .data = TARGETS("\"down_select\": \"disabled\"") },
-		    { "", .data = TARGETS("\"scale_down_stabilization_s\": 400") });
+		CHECK(&setup, { PEAK, .data = TARGETS("\"scale_up\": {\"select\": \"disabled\"}") },
+		    { PEAK, .data = TARGETS("\"scale_down\": {\"select\": \"disabled\"}") },
+		    { "", .data = TARGETS("\"scale_down\": {\"stabilization\": \"400s\"}") });
 	}
 	arena_free(arena);
 }
@@ -230,7 +230,7 @@ tracking_passes_with_small_changes(void **state)
 	CHECK(&setup, { PEAK, "\"high\": 1.2", .to = "\"high\": 12" },
 	    { PEAK, "\"low\": 0.9", .to = "\"low\": 0.09" },
 	    { PEAK, "\"low\": 0.9", "\"low\": 9",
-		.data = TARGETS("\"scale_in_check\": \"off\"") },
+		.data = TARGETS("\"scale_in_check\": false") },
 	    { PEAK, .data = "{\"tracked\": {\"*\": {\"cpu\": 6}}}" },
 	    { PEAK, "needed > now", .to = "needed < now" },
 	    { PEAK, ":= ceil(needed) if", .to = ":= ceil(needed * 10) if" },
@@ -253,7 +253,7 @@ latency_and_gauges_respond_to_the_load(void **state)
 	CHECK(&steps, { PEAK, "replicas + 1", .to = "replicas + 0" },
 	    { PEAK, "\"low_latency_ms\": 400", .to = "\"low_latency_ms\": 4" },
 	    { PEAK, "\"latency_ms\": 1000", .to = "\"latency_ms\": 10000" },
-	    { "slow dependency", .data = TARGETS("\"no_help\": \"off\"") },
+	    { "slow dependency", .data = TARGETS("\"scale_out_check\": false") },
 	    { "", "\"latency_ms\": 1000", .to = "\"latency_ms\": 1200" },
 	    { "", "\"low_cpu\": 0.3", .to = "\"low_cpu\": 0.24" });
 	CHECK(&queue, { PEAK, "\tn <= now\n", .to = "\tn >= now\n" },
@@ -274,9 +274,9 @@ constants_and_close_thresholds_pass(void **state)
 		.to = "1 if time.weekday(time.now_ns()) == \"Sunday\"\nelse := 6" });
 	setup.rules = "desired_replicas := 20 if input.metrics.request_rate > 1100\nelse := 6";
 	CHECK(&setup, { "", "1100", .to = "1320" }, { PEAK, "1100", .to = "11000" });
-	setup.data = TARGETS("\"max\": 8");
+	setup.spec = ", \"max\": 8";
 	CHECK(&setup, { PEAK, "1100", .to = "11000" });
-	setup.data = NULL;
+	setup.spec = NULL;
 	setup.input = "\"metrics\": {\"request_rate\": 30}";
 	CHECK(&setup, { PEAK, "1100", .to = "11000" });
 	setup.rules = "desired_replicas := 20 if " HOUR " in numbers.range(8, 17)\nelse := 6";
@@ -298,18 +298,19 @@ circuits_must_open_stay_closed_and_recover(void **state)
 		    { "other hours", "default allow",
 			.to = "failing if " HOUR " == 3\ndefault allow" },
 		    { "failure at trough", .data = CIRCUITS("\"min_volume\": 1000") },
-		    { "missing agents", .data = CIRCUITS("\"min_coverage\": 100") },
+		    { "missing agents", "failing if too_many_errors",
+			.to = "failing if {too_many_errors; input.window.coverage == 1}" },
 		    { "partition", .data = CIRCUITS("\"quorum_percent\": 100") },
-		    { "slow dependency", .data = CIRCUITS("\"slow_ms\": 50000") },
+		    { "slow dependency", .data = CIRCUITS("\"slow_call_duration\": \"50s\"") },
 		    { i == 0 ? "partial failure" : "major failure",
-			.data = CIRCUITS("\"window_s\": 300") },
-		    { "recovery", .data = CIRCUITS("\"probe_ms\": 1000, "
+			.data = CIRCUITS("\"window\": \"5m\"") },
+		    { "recovery", .data = CIRCUITS("\"probe_timeout\": \"1s\", "
 			"\"strategy\": \"threshold\"") },
-		    { "recovery", .data = CIRCUITS("\"open_ms\": 50000") },
-		    { "recovery", .data = CIRCUITS("\"ramp_s\": 50") },
+		    { "recovery", .data = CIRCUITS("\"open_duration\": \"50s\"") },
+		    { "recovery", .data = CIRCUITS("\"ramp_step_duration\": \"50s\"") },
 		    { "", "rate\": 0.1", .to = "rate\": 0.12" },
 		    { "", "rate\": 0.1", .to = "rate\": 0.05" },
-		    { "", .data = CIRCUITS("\"open_ms\": 10000, \"min_volume\": 200") });
+		    { "", .data = CIRCUITS("\"open_duration\": \"10s\", \"min_volume\": 200") });
 	setup.data = "{\"thresholds\": {\"circuit_error_rate\": 0.28}}";
 	CHECK(&setup, { "", .data = "{\"thresholds\": {\"circuit_error_rate\": 0.33}}" });
 }
@@ -322,7 +323,7 @@ weaker_protection_of_a_dependency_needs_a_review(void **state)
 
 	UNUSED(state);
 	CHECK(&setup, { "overload", .data = CIRCUITS("\"strategy\": \"threshold\""), .held = true },
-	    { "probes", .data = CIRCUITS("\"permits\": 100"), .held = true },
+	    { "probes", .data = CIRCUITS("\"probes\": 100"), .held = true },
 	    { "call settings", "2000", "20000", .held = true },
 	    { "call settings", "settings", "unused", .held = true }, { "", "2000", .to = "6000" },
 	    { "call settings", "2000}", "2000, \"retries\": 1}", .held = true },
@@ -348,24 +349,24 @@ request_rules_are_compared_by_what_they_admit(void **state)
 	    { "", "default", .to = "other := [x | some x in input.labels]\ndefault" });
 }
 
-/* Returns valid JSON that differs from the setting's default. */
-static const char *
-other_value(struct arena *arena, const struct setting_info *info)
+/* Returns a map with a valid value for the setting that differs from its default. */
+static struct value
+other_value(struct fixture *w, const struct setting_info *info)
 {
-	static const char *const lists[][2] = { { "expects", "[\"a\"]" },
+	static const char *const lists[][2] = { { "required_proposals", "[\"a\"]" },
 		{ "metrics", "{\"a\": {\"inverse\": true}}" },
 		{ "schedule", "[{\"from\": \"08:00\", \"to\": \"09:00\", \"min\": 2}]" } };
-	const char *word = info->choices;
+	char *path = arena_strdup(w->arena, info->name), *dot = strchr(path, '.');
+	/* Large values keep the pairs in order, such as open_duration and max_open_duration. */
+	struct value v = setting_value(w->arena, info, info->max == 0 ? info->initial == 0 :
+	    info->initial == info->max ? info->max - 1 : MAX(info->max / 2, info->initial + 1));
 
-	for (size_t i = 0; info->list && i < ARRAY_LEN(lists); i++)
+	for (size_t i = 0; i < ARRAY_LEN(lists); i++)
 		if (strcmp(lists[i][0], info->name) == 0)
-			return lists[i][1];
-	/* Large values keep the pairs in order, such as open_ms and max_open_ms. */
-	if (word == NULL)
-		return arena_printf(arena, "%lld", (long long)(info->initial == info->max ?
-		    info->max - 1 : MAX(info->max / 2, info->initial + 1)));
-	word += info->initial == 0 ? strcspn(word, "|") + 1 : 0;
-	return arena_printf(arena, "\"%.*s\"", (int)strcspn(word, "|"), word);
+			v = fixture_json(w, lists[i][1]);
+	if (dot != NULL)
+		*dot = '/';
+	return value_nest(w->arena, str_from_c(path), v);
 }
 
 static void
@@ -380,34 +381,32 @@ static void
 summary_lists_every_changed_setting(void **state)
 {
 	struct object_version before = { .spec = value_object_from(NULL, 0) }, after = before;
-	struct value settings[2] = { before.spec, before.spec }, *calls = &after.call_settings;
-	const char *changes[2];
+	struct value *calls = &after.call_settings;
+	const char *changes = "";
 	struct fixture w;
-	size_t n;
-	const struct setting_info *table = setting_table(&n);
 
 	UNUSED(state);
 	fixture_init(&w, NULL, NULL, "{}");
-	for (const struct setting_info *s = table; s < table + n; s++)
-		settings[s->kind == ROW_CIRCUIT] = value_object_with(w.arena,
-		    settings[s->kind == ROW_CIRCUIT], value_string_c(s->name),
-		    fixture_json(&w, other_value(w.arena, s)));
 	*calls = before.spec;
 	for (const struct call_field *f = call_fields; f->name != NULL; f++)
 		if (f->type != CALL_FIELD_GROUP)
 			*calls = value_merge(w.arena, *calls, value_nest(w.arena, str_from_c(
 			    arena_printf(w.arena, "%s%s%s", f->group, f->group[0] ? "/" : "",
 				f->key)), value_int(1)));
-	for (int i = 0; i < 2; i++) {
-		after.spec = value_nest(w.arena, STR("settings"), settings[i]);
-		changes[i] = setting_changes(i ? ROW_CIRCUIT : ROW_TARGET, STR("eu/a/b/c"), &before,
-		    &after, w.arena);
+	for (enum row_object kind = ROW_TARGET; kind <= ROW_CIRCUIT; kind++) {
+		const struct setting_table *table = setting_table(kind);
+		struct value settings = before.spec;
+
+		for (size_t i = 0; i < table->n; i++)
+			settings = value_merge(w.arena, settings, other_value(&w, &table->rows[i]));
+		after.spec = value_nest(w.arena, STR("settings"), settings);
+		changes = setting_changes(kind, STR("eu/a/b/c"), &before, &after, w.arena);
+		for (size_t i = 0; i < table->n; i++)
+			assert_listed(&w, changes, table->rows[i].name);
 	}
-	for (const struct setting_info *s = table; s < table + n; s++)
-		assert_listed(&w, changes[s->kind == ROW_CIRCUIT], s->name);
 	for (const struct call_field *f = call_fields; f->name != NULL; f++)
 		if (f->type != CALL_FIELD_GROUP)
-			assert_listed(&w, changes[1], f->path);
+			assert_listed(&w, changes, f->path);
 	fixture_fini(&w);
 }
 

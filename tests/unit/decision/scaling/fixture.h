@@ -84,7 +84,7 @@ bench_init(struct bench *b, uint32_t desired)
 	b->settings.scale_down_stabilization_s = 0;
 	b->settings.windows = SCALE_WINDOWS_OFF;
 	b->settings.scale_in_check = 0;
-	b->settings.zero = SCALE_ZERO_ALLOWED;
+	b->settings.scale_to_zero = 1;
 	b->input = (struct scale_input){ .settings = &b->settings,
 		.tick_ns = S(START_S), .period_ns = S(PERIOD_S),
 		.desired = desired, .min = 0, .max = 100000,

@@ -180,7 +180,7 @@ scale_in_needs_consecutive_votes(void **state)
 
 	UNUSED(state);
 	bench_init(&b, 10);
-	b.settings.down_votes = 3;
+	b.settings.scale_down_stabilization_s = 3 * PERIOD_S;
 	assert_int_equal(propose_count(&b, 8), 10);
 	assert_int_equal(propose_count(&b, 8), 10);
 	assert_int_equal(propose_count(&b, 10), 10); /* The count of votes restarts. */
@@ -202,12 +202,13 @@ votes_equal_brute_force(void **state)
 	rng_seed(&rng, 31);
 	for (unsigned round = 0; round < ROUNDS; round++) {
 		int64_t up_votes = 1 + (int64_t)rng_below(&rng, 5), votes = 0;
+		int64_t down_votes = 1 + (int64_t)rng_below(&rng, 5);
 		int sign = 0;
 		struct bench b;
 
 		bench_init(&b, 50);
 		b.settings.scale_up_stabilization_s = up_votes * PERIOD_S;
-		b.settings.down_votes = 1 + (int64_t)rng_below(&rng, 5);
+		b.settings.scale_down_stabilization_s = down_votes * PERIOD_S;
 		for (int i = 0; i < TICKS; i++) {
 			int next = rng_below(&rng, 2) == 0 ? sign : (int)rng_below(&rng, 3) - 1;
 
@@ -215,8 +216,7 @@ votes_equal_brute_force(void **state)
 			sign = next;
 			b.input.desired = 50;
 			assert_int_equal(propose_count(&b, (uint32_t)(50 + sign)),
-			    50 + (votes >= (sign > 0 ? up_votes : b.settings.down_votes) ?
-			    sign : 0));
+			    50 + (votes >= (sign > 0 ? up_votes : down_votes) ? sign : 0));
 		}
 		bench_fini(&b);
 	}
@@ -325,12 +325,6 @@ idle_target_does_not_use_fallback(void **state)
 	b.input.evidence.samples = 0;
 	for (int i = 0; i < 20; i++)
 		assert_int_equal(propose_count(&b, 1), 1);
-	/* With min_samples the idle target keeps its size. */
-	b.settings.min_samples = 1;
-	b.input.desired = 3;
-	for (int i = 0; i < 20; i++)
-		assert_int_equal(propose_count(&b, 1), 3);
-	assert_string_equal(b.decision.cause, "freshness");
 	bench_fini(&b);
 }
 
@@ -365,7 +359,6 @@ less_evidence_never_removes_more_replicas(void **state)
 
 		bench_init(&good, 1 + (uint32_t)rng_below(&rng, 40));
 		good.settings.windows = (int64_t)rng_below(&rng, 4);
-		good.settings.down_votes = 1 + (int64_t)rng_below(&rng, 2);
 		good.narrow = (int)rng_below(&rng, 50) - 5;
 		good.settings.scale_down_stabilization_s = (int64_t)rng_below(&rng, 60);
 		for (int i = 0; i < 5; i++)

@@ -35,7 +35,6 @@ missing_evidence_blocks_scale_in(void **state)
 {
 	static const struct decision_evidence poor[] = {
 		{ .warm = false, .samples = 9, .coverage = 1, .agents_now = 1 },
-		{ .warm = true, .samples = 0, .coverage = 1, .agents_now = 1 },
 		{ .warm = true, .samples = 9, .coverage = 0.49,
 		.agents_now = 1 },
 		{ .warm = true, .samples = 9, .coverage = 1, .agents_now = 0 },
@@ -46,7 +45,6 @@ missing_evidence_blocks_scale_in(void **state)
 		struct bench b;
 
 		bench_init(&b, 5);
-		b.settings.min_samples = 1;
 		b.input.evidence = poor[i];
 		assert_int_equal(propose_count(&b, 4), 5);
 		assert_string_equal(b.decision.cause, "freshness");
@@ -593,12 +591,9 @@ randomize(struct bench *b, struct rng *rng)
 	struct scale_settings *s = &b->settings;
 
 	scale_settings_init(s);
-	s->min_samples = 1;
 	s->scale_down_stabilization_s = (int64_t)rng_below(rng, 400);
 	s->scale_up_stabilization_s = (int64_t)rng_below(rng, 100);
 	s->cooldown_s = (int64_t)rng_below(rng, 100);
-	s->min = (int64_t)rng_below(rng, 20);
-	s->max = (int64_t)rng_below(rng, 60);
 	b->input.min = (uint32_t)rng_below(rng, 10);
 	b->input.max = b->input.min + (uint32_t)rng_below(rng, 40);
 	b->input.desired = b->input.min;
@@ -642,16 +637,13 @@ random_ticks_respect_bounds_and_evidence(void **state)
 		randomize(&b, &rng);
 		for (unsigned i = 0; i < TICKS; i++) {
 			const struct decision_evidence *e = &b.input.evidence;
-			uint32_t before = b.input.desired, most;
+			uint32_t before = b.input.desired;
 
 			random_tick(&b, &rng);
 			decide(&b, b.input.proposal);
 			assert_in_range(b.decision.desired, b.input.min,
 			    b.input.max);
-			most = MAX((uint32_t)b.settings.max, b.input.min);
-			most = MAX(most, (uint32_t)b.settings.min);
-			if (before <= most && (!e->warm || e->samples == 0 ||
-			    e->coverage < 0.5 || e->agents_now == 0))
+			if (!e->warm || e->coverage < 0.5 || e->agents_now == 0)
 				assert_true(b.decision.desired >= before);
 		}
 		bench_fini(&b);
@@ -702,7 +694,6 @@ override_yields_only_to_spec_bounds(void **state)
 	bench_init(&b, 5);
 	b.input.min = 2;
 	b.input.max = 8;
-	b.settings.max = 6;
 	b.input.override = "set by 0@1";
 	b.input.override_replicas = 7;
 	assert_int_equal(propose_count(&b, 3), 7);

@@ -118,10 +118,8 @@ settings_any(struct scale_settings *s, struct rng *rng)
 		s->name = (int64_t)rng_below(rng, below); \
 	}
 	ANY(windows, SCALE_WINDOWS_OFF, 4)
-	ANY(min_bad_calls, 0, 10)
 	ANY(up_tolerance, 0, 60)
 	ANY(down_tolerance, 0, 60)
-	ANY(down_votes, 1, 4)
 	ANY(scale_in_check, 0, 2)
 	ANY(scale_up_stabilization_s, 0, 300)
 	ANY(scale_down_stabilization_s, 0, 300)
@@ -131,16 +129,12 @@ settings_any(struct scale_settings *s, struct rng *rng)
 	ANY(down_replicas, 100000, 5)
 	ANY(down_percent, 100, 100)
 	ANY(down_select, SCALE_SELECT_MAX, 3)
-	ANY(flap_period_s, 0, 600)
 	ANY(cooldown_s, 0, 100)
 	ANY(drop_s, 0, 300)
 	ANY(progress_s, 1, 100)
 	ANY(ready_s, 0, 300)
-	ANY(min_coverage, 0, 100)
-	ANY(min_samples, 0, 100)
-	ANY(zero, SCALE_ZERO_ALLOWED, 2)
+	ANY(scale_to_zero, 1, 2)
 #undef ANY
-	s->down_votes = MAX(s->down_votes, 1);
 	s->progress_s = MAX(s->progress_s, 1);
 }
 
@@ -255,12 +249,10 @@ check(const struct fixture *f, uint32_t was, unsigned round)
 static bool
 is_evident(const struct fixture *f)
 {
-	const struct scale_settings *s = &f->b.settings;
 	const struct decision_evidence *e = &f->b.input.evidence;
 
 	return e->warm && e->failed_queries == 0 && e->missing_metrics == NULL &&
-	    e->agents_now != 0 && e->coverage * 100 >= (double)s->min_coverage &&
-	    e->samples >= (uint64_t)s->min_samples && !f->missing;
+	    e->agents_now != 0 && e->coverage * 100 >= COVERAGE_MIN_PERCENT && !f->missing;
 }
 
 /* Missing metrics must not cause a scale-in, nor one below the proposal with

@@ -61,69 +61,6 @@ disabled_direction_does_not_undo_a_recent_step(void **state)
 	}
 }
 
-/* Flap damping */
-
-static void
-scale_in_reserves_flap_budget_for_scale_out(void **state)
-{
-	struct bench b;
-
-	UNUSED(state);
-	bench_init(&b, 10);
-	b.settings.flap_period_s = 600;
-	assert_int_equal(propose_count(&b, 12), 12);
-	assert_int_equal(propose_count(&b, 11), 11); /* The first reversal. */
-	assert_int_equal(propose_count(&b, 10), 10); /* The same direction. */
-	assert_int_equal(propose_count(&b, 12), 12); /* The second reversal, which is never blocked. */
-	assert_int_equal(propose_count(&b, 11), 12);
-	assert_string_equal(b.decision.cause, "cooldown");
-	b.input.tick_ns += S(560);
-	assert_int_equal(propose_count(&b, 11), 12); /* One reversal is still in the period. */
-	b.input.tick_ns += S(30);
-	assert_int_equal(propose_count(&b, 11), 11);
-	bench_fini(&b);
-}
-
-static void
-the_flap_budget_is_never_exceeded(void **state)
-{
-	struct rng rng;
-
-	UNUSED(state);
-	rng_seed(&rng, 99);
-	for (unsigned round = 0; round < ROUNDS; round++) {
-		int64_t reversals[TICKS], period_s;
-		unsigned n = 0, moves = 0;
-		int direction = 0;
-		struct bench b;
-
-		bench_init(&b, 50);
-		period_s = 10 + (int64_t)rng_below(&rng, 900);
-		b.settings.flap_period_s = period_s;
-		for (unsigned i = 0; i < TICKS; i++) {
-			uint32_t before = b.input.desired, after;
-			int to;
-
-			after = propose_count(&b, 40 + (uint32_t)rng_below(&rng, 20));
-			to = (after > before) - (after < before);
-			moves += to != 0;
-			if (to != 0 && direction == -to)
-				reversals[n++] = b.input.tick_ns / NS_PER_S;
-			direction = to != 0 ? to : direction;
-		}
-		for (unsigned i = 0; i < n; i++) {
-			unsigned in_period = 0;
-
-			for (unsigned k = i; k < n; k++)
-				in_period += reversals[k] <
-				    reversals[i] + period_s;
-			assert_true(in_period <= 2);
-		}
-		assert_true(moves > 0);
-		bench_fini(&b);
-	}
-}
-
 /* Schedules */
 
 static const struct {
@@ -231,7 +168,7 @@ scale_to_zero_must_be_allowed(void **state)
 
 	UNUSED(state);
 	bench_init(&b, 2);
-	b.settings.zero = SCALE_ZERO_NEVER;
+	b.settings.scale_to_zero = 0;
 	assert_int_equal(propose_count(&b, 0), 1);
 	assert_string_equal(b.decision.cause, "zero");
 	/* A target that an override left at 0 comes back. */
@@ -242,7 +179,7 @@ scale_to_zero_must_be_allowed(void **state)
 	b.input.min = 3;
 	assert_int_equal(propose_count(&b, 0), 3);
 	b.input.min = 0;
-	b.settings.zero = SCALE_ZERO_ALLOWED;
+	b.settings.scale_to_zero = 1;
 	assert_int_equal(propose_count(&b, 0), 0);
 	assert_int_equal(propose_count(&b, 5), 5);
 	bench_fini(&b);
@@ -393,8 +330,6 @@ main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(select_chooses_between_rate_limits),
 		cmocka_unit_test(disabled_direction_does_not_undo_a_recent_step),
-		cmocka_unit_test(scale_in_reserves_flap_budget_for_scale_out),
-		cmocka_unit_test(the_flap_budget_is_never_exceeded),
 		cmocka_unit_test(a_schedule_follows_the_clocks_of_its_zone),
 		cmocka_unit_test(trace_names_the_schedule),
 		cmocka_unit_test(zero_cooldown_delays_only_the_last_replica),

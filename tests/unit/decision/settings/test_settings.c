@@ -45,7 +45,7 @@ static void
 unset_settings_keep_their_values(void **state)
 {
 	struct setting_layer *one = layer(false,
-	    "{\"scale_down_stabilization_s\": 60, \"up_tolerance\": 0}");
+	    "{\"scale_down\": {\"stabilization\": \"1m\"}, \"scale_up\": {\"tolerance\": 0}}");
 	struct setting_layer *none = layer(ROW_TARGET, "{}");
 	struct scale_settings s;
 
@@ -76,41 +76,61 @@ undefined_and_null_give_an_empty_layer(void **state)
 	setting_layer_free(l);
 }
 
+/* Each default is valid as it is shown to users. */
 static void
-every_default_is_within_its_limits(void **state)
+every_default_parses_to_itself(void **state)
 {
-	size_t n;
-	const struct setting_info *table = setting_table(&n);
+	struct arena *arena = arena_new();
+	struct scale_settings s, initial;
+	struct breaker_settings b, breaker_initial;
 
 	UNUSED(state);
-	assert_true(n > 20);
-	for (size_t i = 0; i < n; i++) {
-		assert_true(table[i].help[0] != '\0');
-		if (table[i].choices != NULL || table[i].list)
-			continue;
-		assert_true(table[i].min <= table[i].initial);
-		assert_true(table[i].initial <= table[i].max);
-	}
+	scale_settings_init(&initial);
+	breaker_settings_init(&breaker_initial);
+	s = initial;
+	b = breaker_initial;
+	for (enum row_object kind = ROW_TARGET; kind <= ROW_CIRCUIT; kind++)
+		for (size_t i = 0; i < setting_table(kind)->n; i++) {
+			const struct setting_info *info = &setting_table(kind)->rows[i];
+			char *path = arena_strdup(arena, info->name), *dot = strchr(path, '.');
+			struct setting_layer *l;
+
+			if (info->type == SETTING_LIST)
+				continue;
+			if (dot != NULL)
+				*dot = '/';
+			if (setting_layer_new(kind, value_nest(arena, str_from_c(path),
+			    setting_value(arena, info, info->initial)), &l, NULL) != OK)
+				fail_msg("%s", info->name);
+			if (kind == ROW_TARGET)
+				scale_settings_apply(&s, l);
+			else
+				breaker_settings_apply(&b, l);
+			setting_layer_free(l);
+		}
+	assert_memory_equal(&s, &initial, sizeof(s));
+	assert_memory_equal(&b, &breaker_initial, sizeof(b));
+	arena_free(arena);
 }
 
 static void
-enum_settings_are_parsed_by_name(void **state)
+choices_booleans_and_auto_are_parsed(void **state)
 {
-	struct setting_layer *l = layer(ROW_TARGET, "{\"prefer\": \"cost\","
-	    " \"windows\": \"panic\", \"down_select\": \"disabled\","
-	    " \"zero\": \"allowed\", \"scale_in_check\": \"off\"}");
+	struct setting_layer *l = layer(ROW_TARGET, "{\"metric_delay\": \"auto\","
+	    " \"short_window_mode\": \"panic\", \"scale_down\": {\"select\": \"disabled\"},"
+	    " \"scale_to_zero\": true, \"scale_in_check\": false}");
 	struct scale_settings s;
 
 	UNUSED(state);
 	scale_settings_init(&s);
-	assert_int_equal(s.prefer, SCALE_PREFER_AVAILABILITY);
 	assert_int_equal(s.windows, SCALE_WINDOWS_BOTH);
+	s.metric_delay_s = 5;
 	scale_settings_apply(&s, l);
-	assert_int_equal(s.prefer, SCALE_PREFER_COST);
+	assert_int_equal(s.metric_delay_s, -1);
 	assert_int_equal(s.windows, SCALE_WINDOWS_PANIC);
 	assert_int_equal(s.up_select, SCALE_SELECT_MAX);
 	assert_int_equal(s.down_select, SCALE_SELECT_DISABLED);
-	assert_int_equal(s.zero, SCALE_ZERO_ALLOWED);
+	assert_int_equal(s.scale_to_zero, 1);
 	assert_int_equal(s.scale_in_check, 0);
 	setting_layer_free(l);
 }
@@ -120,9 +140,9 @@ lists_are_replaced_as_a_whole(void **state)
 {
 	struct setting_layer *wide = layer(ROW_TARGET, "{\"metrics\": {"
 	    "\"rps\": {\"inverse\": true}},"
-	    " \"expects\": [\"a\", \"b\"]}");
-	struct setting_layer *narrow = layer(ROW_TARGET, "{\"expects\": [\"c\"],"
-	    " \"schedule\": [{\"zone\": \"Europe/Berlin\", \"days\":"
+	    " \"required_proposals\": [\"a\", \"b\"]}");
+	struct setting_layer *narrow = layer(ROW_TARGET, "{\"required_proposals\": [\"c\"],"
+	    " \"schedule\": [{\"time_zone\": \"Europe/Berlin\", \"days\":"
 	    " [\"mon\", \"sat\"], \"from\": \"08:30\", \"to\": \"24:00\","
 	    " \"min\": 4}]}");
 	struct scale_settings s;
@@ -155,26 +175,35 @@ static const struct {
 	enum row_object kind;
 	const char *text, *expected_error, *near;
 } mistakes[] = {
-	{ ROW_TARGET, "{\"cooldown_s\": 1, \"up_tolerence\": 3}",
-	    "\"up_tolerence\"", "\"up_tolerance\"" },
-	{ ROW_CIRCUIT, "{\"up_tolerance\": 3}", "circuit", "did you mean" },
-	{ ROW_TARGET, "{\"prefer\": \"availibility\"}", "prefer",
-	    "\"availability\"" },
-	{ ROW_TARGET, "{\"prefer\": 1}", "prefer", "did you mean" },
+	{ ROW_TARGET, "{\"cooldown_s\": 1}", "\"cooldown_s\"", "mean \"cooldown\"" },
+	{ ROW_TARGET, "{\"down_tolerence\": 3}", "target", "mean \"scale_down.tolerance\"" },
+	{ ROW_TARGET, "{\"scale_down\": {\"percnt\": 3}}", "\"scale_down.percnt\"",
+	    "mean \"scale_down.percent\"" },
+	{ ROW_TARGET, "{\"scale_up\": {\"cooldown\": 0}}", "unknown", "mean \"cooldown\"" },
+	{ ROW_TARGET, "{\"scale_dwon\": {}}", "unknown", "mean \"scale_down\"" },
+	{ ROW_TARGET, "{\"scale_up.period\": \"1m\"}", "scale_up.period", "as a map" },
+	{ ROW_TARGET, "{\"scale_up\": 1}", "scale_up", "object" },
+	{ ROW_CIRCUIT, "{\"open_ms\": 3}", "circuit", "mean \"open_duration\"" },
+	{ ROW_TARGET, "{\"cooldown\": 300}", "cooldown", "as in 300s" },
+	{ ROW_TARGET, "{\"metric_delay\": -1}", "metric_delay", "auto" },
+	{ ROW_TARGET, "{\"scale_to_zero\": \"yes\"}", "scale_to_zero", "true or false" },
+	{ ROW_TARGET, "{\"emulate\": \"hpx\"}", "emulate", "\"hpa\"" },
+	{ ROW_TARGET, "{\"emulate\": 1}", "emulate", "did you mean" },
 	{ ROW_TARGET, "{\"metrics\": []}", "metrics", "object" },
 	{ ROW_TARGET, "{\"metrics\": {\"cpu\": {\"invers\": true}}}",
 	    "metrics[\"cpu\"]", "\"inverse\"" },
 	{ ROW_TARGET, "{\"metrics\": {\"cpu\": {\"inverse\": 1}}}",
 	    "metrics[\"cpu\"].inverse", "true or false" },
 	{ ROW_TARGET, "{\"metrics\": {\"\": {}}}", "metrics", "name" },
-	{ ROW_TARGET, "{\"expects\": \"cpu\"}", "expects", "list" },
-	{ ROW_TARGET, "{\"expects\": [1]}", "expects[0]", "name" },
+	{ ROW_TARGET, "{\"required_proposals\": \"cpu\"}", "proposals", "list" },
+	{ ROW_TARGET, "{\"required_proposals\": [1]}", "proposals[0]", "name" },
 	{ ROW_TARGET, "{\"schedule\": [{\"min\": 1, \"fom\": \"08:00\"}]}",
 	    "schedule[0]", "\"from\"" },
 	{ ROW_TARGET, "{\"schedule\": [{}]}", "schedule[0].min", "integer" },
-	{ ROW_TARGET, "{\"min\": 5, \"max\": 2}", "min must not exceed max", "" },
-	{ ROW_CIRCUIT, "{\"open_ms\": 2000, \"max_open_ms\": 1000}",
-	    "open_ms must not exceed max_open_ms", "" },
+	{ ROW_TARGET, "{\"short_window\": \"1m\", \"window\": \"20s\"}",
+	    "short_window must not exceed window", "" },
+	{ ROW_CIRCUIT, "{\"open_duration\": \"2s\", \"max_open_duration\": \"1s\"}",
+	    "open_duration must not exceed max_open_duration", "" },
 	{ ROW_TARGET, "{\"schedule\": [{\"min\": -1}]}", "schedule[0].min", "0" },
 	{ ROW_TARGET, "{\"schedule\": [{\"min\": 1, \"from\": \"8:00\"}]}",
 	    "schedule[0].from", "08:30" },
@@ -184,10 +213,10 @@ static const struct {
 	    " \"to\": \"08:00\"}]}", "schedule[0]", "must differ" },
 	{ ROW_TARGET, "{\"schedule\": [{\"min\": 1, \"days\": [\"monday\"]}]}",
 	    "schedule[0].days", "mon" },
-	{ ROW_TARGET, "{\"schedule\": [{\"min\": 1, \"zone\": \"Mars/Base\"}]}",
-	    "schedule[0].zone", "Mars/Base" },
-	{ ROW_TARGET, "{\"schedule\": [{\"min\": 1, \"zone\": \"../passwd\"}]}",
-	    "schedule[0].zone", "invalid" },
+	{ ROW_TARGET, "{\"schedule\": [{\"min\": 1, \"time_zone\": \"Mars/Base\"}]}",
+	    "schedule[0].time_zone", "Mars/Base" },
+	{ ROW_TARGET, "{\"schedule\": [{\"min\": 1, \"time_zone\": \"../passwd\"}]}",
+	    "schedule[0].time_zone", "invalid" },
 };
 
 static void
@@ -211,10 +240,11 @@ errors_give_position_and_suggestion(void **state)
 static void
 inconsistent_values_are_rejected(void **state)
 {
-	static const char *const wrong[] = { "{\"up_tolerance\": -1}",
-		"{\"up_tolerance\": 1001}", "{\"up_tolerance\": \"1\"}",
-		"{\"up_tolerance\": 1.5}", "{\"up_tolerance\": 1e300}",
-		"{\"max\": 9223372036854775808}", "{\"up_tolerance\": null}",
+	static const char *const wrong[] = { "{\"scale_up\": {\"tolerance\": -1}}",
+		"{\"scale_up\": {\"tolerance\": 1001}}", "{\"scale_up\": {\"tolerance\": \"1\"}}",
+		"{\"fallback_replicas\": 1.5}", "{\"fallback_replicas\": 1e300}",
+		"{\"fallback_replicas\": 9223372036854775808}",
+		"{\"scale_up\": {\"tolerance\": null}}",
 		"[]", "7", "\"x\"" };
 
 	UNUSED(state);
@@ -236,7 +266,7 @@ a_list_has_a_limit(void **state)
 	struct diag diag = { 0 };
 
 	UNUSED(state);
-	buf_add_c(&text, "{\"expects\": [");
+	buf_add_c(&text, "{\"required_proposals\": [");
 	for (unsigned i = 0; i < SETTING_LIST_MAX + 1; i++)
 		buf_printf(&text, "%s\"p%u\"", i == 0 ? "" : ",", i);
 	buf_add_c(&text, "]}");
@@ -252,8 +282,8 @@ main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(unset_settings_keep_their_values),
 		cmocka_unit_test(undefined_and_null_give_an_empty_layer),
-		cmocka_unit_test(every_default_is_within_its_limits),
-		cmocka_unit_test(enum_settings_are_parsed_by_name),
+		cmocka_unit_test(every_default_parses_to_itself),
+		cmocka_unit_test(choices_booleans_and_auto_are_parsed),
 		cmocka_unit_test(lists_are_replaced_as_a_whole),
 		cmocka_unit_test(errors_give_position_and_suggestion),
 		cmocka_unit_test(inconsistent_values_are_rejected),

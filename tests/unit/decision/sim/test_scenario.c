@@ -85,9 +85,8 @@ errors_name_the_key(void **state)
 		{ "scenarios: {a: 1}", "scenarios.a: must be an object" },
 		{ "scenarios: {a: {about: 1}}",
 		    "scenarios.a.about: must be a string" },
-		{ "scenarios: {a: {circuit: {window_s: 1}}}",
-		    "scenarios.a.circuit: window_s: expected an integer from "
-		    "10 to 3600 (s)" },
+		{ "scenarios: {a: {circuit: {window: 1s}}}",
+		    "scenarios.a.circuit: window: 1s is not between 10s and 1h" },
 		{ "scenarios: {a: {target: 1}}",
 		    "scenarios.a.target: must be an object" },
 		{ "scenario: {}",

@@ -72,8 +72,8 @@ static const struct {
 	  "with data.each as 30",
 	    "7" },
 	{ "regent.simulate(" LOAD_SPIKE "\"max\": 20}}).minutes[4].desired "
-	  "with data.regent as {\"targets\": {\"*\": {\"max\": 5}}}",
-	    "5" },
+	  "with data.regent as {\"targets\": {\"*\": {\"schedule\": [{\"min\": 19}]}}}",
+	    "19" },
 	/* Another package, and an explicit target key. */
 	{ "regent.simulate(" LOAD_SPIKE "\"entry\": \"scaling.hand\"}})"
 	  ".minutes[4].desired",

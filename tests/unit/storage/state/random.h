@@ -141,7 +141,7 @@ random_rollout(struct fixture *f, struct rng *rng, enum state_command_kind kind,
 		    row_enum_name(ROW_ENUM_verdict, ROW_VERDICT_PASSED + (int)to));
 	if (kind == STATE_START_ROLLOUT)
 		return json(f, "{\"region\":\"%s\",\"version\":%d,"
-		    "\"release\":{\"shadow_s\":%d,\"canary_percent\":50}%s}", own,
+		    "\"release\":{\"shadow\":\"%ds\",\"canary_percent\":50}%s}", own,
 		    1 + (int)rng_below(rng, 5), (int)rng_below(rng, 2),
 		    to == 0 ? "" : ",\"judged\":true,\"staging\":{}");
 	if (kind == STATE_TURN_ROLLOUT)

@@ -3,7 +3,7 @@
 
 #define WEB "eu/shop/deployment/web"
 #define API "eu/shop/deployment/api"
-#define NO_REPLAY "\"replay_s\":0"
+#define NO_REPLAY "\"replay\":0"
 
 static struct row_active
 active(struct fixture *f)
@@ -125,9 +125,9 @@ zero_duration_steps_are_skipped(void **state)
 
 	begin_test_rollout(f, "{" NO_REPLAY "}");
 	expect_phase(f, 1, ROW_STEP_SHADOW, ROW_IN_PROGRESS);
-	restart_rollout(f, "{" NO_REPLAY ",\"shadow_s\":0}");
+	restart_rollout(f, "{" NO_REPLAY ",\"shadow\":0}");
 	expect_phase(f, 1, ROW_STEP_CANARY, ROW_IN_PROGRESS);
-	restart_rollout(f, "{" NO_REPLAY ",\"shadow_s\":0,\"canary_s\":0}");
+	restart_rollout(f, "{" NO_REPLAY ",\"shadow\":0,\"canary\":0}");
 	expect_phase(f, 2, ROW_STEP_ALL, ROW_DONE);
 }
 
@@ -140,7 +140,7 @@ candidate_controls_only_the_canary(void **state)
 	put_target(f, WEB, 1, 9);
 	put_target(f, API, 1, 9);
 	begin_test_rollout(f,
-	    "{" NO_REPLAY ",\"canary\":[\"shop/deployment/web\"]}");
+	    "{" NO_REPLAY ",\"canary_objects\":[\"shop/deployment/web\"]}");
 	row = active(f);
 	assert_false(decision_applies(f, WEB, 2, row.rollout.activation));
 	assert_true(decision_applies(f, WEB, 1, row.activation));
@@ -201,7 +201,7 @@ canary_can_be_selected_by_zone(void **state)
 
 	begin_test_rollout(f,
 	    "{" NO_REPLAY
-	    ",\"shadow_s\":0,\"canary\":[\"shop/deployment/api\"],"
+	    ",\"shadow\":0,\"canary_objects\":[\"shop/deployment/api\"],"
 	    "\"canary_labels\":{\"zone\":\"a\"}}");
 	rollout = active(f).rollout;
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
@@ -451,7 +451,7 @@ old_entries_neither_watch_nor_restore(void **state)
 
 	does(f, STATE_PUT_TARGET, json(f, "{\"key\":\"" WEB "\",\"spec\":"
 	    "{\"min\":1,\"max\":20,\"replicas\":9}}"));
-	begin_test_rollout(f, "{" NO_REPLAY ",\"shadow_s\":0}");
+	begin_test_rollout(f, "{" NO_REPLAY ",\"shadow\":0}");
 	assert_int_equal(leader_set_phase(f, "canary", "\"to\":\"going\",\"next\":true"), OK);
 	assert_int_equal(active(f).rollout.watch_until, 0);
 	assert_false(value_defined(wire_get(active(f).rollout.raw, "verdict")));

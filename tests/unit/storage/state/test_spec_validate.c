@@ -62,8 +62,8 @@ invalid_target_error_names_field(void **state)
 	    "unknown field \"replica\": did you mean \"replicas\"?");
 	expect_target_error(f, "{\"min\":1,\"max\":3,\"maxReplicas\":2}",
 	    "unknown field \"maxReplicas\": did you mean \"max\"?");
-	expect_target_error(f, "{\"min\":1,\"max\":3,\"window_s\":30}",
-	    "unknown field \"window_s\"; guard and breaker settings "
+	expect_target_error(f, "{\"min\":1,\"max\":3,\"window\":\"30s\"}",
+	    "unknown field \"window\"; guard and breaker settings "
 	    "belong under \"settings\"");
 	expect_target_error(f, "{\"min\":-1,\"max\":3}",
 	    "min: -1 is not between 0 and 100000");
@@ -103,22 +103,19 @@ invalid_circuit_error_names_field(void **state)
 	struct fixture *f = *state;
 
 	assert_int_equal(state_check_circuit(json(f, "{\"service\":\"p\","
-	    "\"window_s\":30,\"min_volume\":20,\"open_ms\":5000,"
-	    "\"max_open_ms\":60000,\"permits\":5}"), &f->diag), OK);
+	    "\"window\":\"30s\",\"min_volume\":20,\"open_duration\":\"5s\","
+	    "\"max_open_duration\":\"1m\",\"probes\":5}"), &f->diag), OK);
 	assert_int_equal(state_check_circuit(json(f, "{}"), &f->diag),
 	    ERR_INVAL);
 	assert_string_equal(f->diag.text, "field \"service\" is missing");
 	assert_int_equal(state_check_circuit(json(f, "{\"service\":\"p\","
-	    "\"window_s\":9}"), &f->diag), ERR_INVAL);
+	    "\"probes\":0}"), &f->diag), ERR_INVAL);
 	assert_string_equal(f->diag.text,
-	    "window_s: 9 is not between 10 and 3600");
+	    "probes: 0 is not between 1 and 100000");
 	assert_int_equal(state_check_circuit(json(f, "{\"service\":\"p\","
 	    "\"mode\":\"on\"}"), &f->diag), ERR_INVAL);
 	assert_string_equal(f->diag.text,
 	    "mode: expected \"enforce\" or \"observe\"");
-	assert_int_equal(state_check_circuit(json(f, "{\"service\":\"p\","
-	    "\"open_ms\":9000,\"max_open_ms\":1000}"), &f->diag), ERR_INVAL);
-	assert_string_equal(f->diag.text, "max_open_ms is below open_ms");
 }
 
 #define SPEC(fields) "{\"min\":2,\"max\":40," fields "}"
