@@ -4,6 +4,7 @@ src_base_libbase_la_SOURCES = \
 	src/base/arena.c \
 	src/base/arena.h \
 	src/base/ascii.h \
+	src/base/backoff.h \
 	src/base/base.h \
 	src/base/big_endian.h \
 	src/base/clock.c \

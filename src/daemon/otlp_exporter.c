@@ -14,6 +14,7 @@
 
 #include <stdio.h>
 
+#include "base/backoff.h"
 #include "base/protobuf.h"
 #include "net/http/client.h"
 #include "net/http/gzip.h"
@@ -25,7 +26,6 @@
 enum {
 	CUMULATIVE = 2,
 	RETRY_MAX_MS = 60000, /* Backoff limit, unless the interval is longer. */
-	RETRY_DOUBLINGS = 10,
 };
 
 struct otlp_exporter {
@@ -231,10 +231,10 @@ static void
 schedule_export(struct otlp_exporter *export)
 {
 	uint64_t interval = export->config.interval_ms;
-	uint64_t ms = MIN(interval << MIN(export->failures,
-	    (unsigned)RETRY_DOUBLINGS), MAX(interval, (uint64_t)RETRY_MAX_MS));
+	uint64_t ms = backoff_delay(interval, MAX(interval, (uint64_t)RETRY_MAX_MS),
+	    export->failures);
 
-	net_timer_start(export->timer, ms - rng_os_u64() % (ms / 10), 0);
+	net_timer_start(export->timer, backoff_jitter(ms - ms / 10, ms), 0);
 }
 
 static void send_batch(struct otlp_exporter *export);

@@ -2,11 +2,12 @@
  * computes the exponential backoff for corrections and retries. */
 #include "agent/actuator/drift.h"
 
+#include "base/backoff.h"
+
 int64_t
 drift_backoff_ms(unsigned runs)
 {
-	return MIN((int64_t)DRIFT_BACKOFF_MIN_MS << MIN(runs,
-	    (unsigned)DRIFT_BACKOFF_DOUBLINGS), (int64_t)DRIFT_BACKOFF_MAX_MS);
+	return (int64_t)backoff_delay(DRIFT_BACKOFF_MIN_MS, DRIFT_BACKOFF_MAX_MS, runs);
 }
 
 void

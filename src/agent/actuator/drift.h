@@ -15,7 +15,6 @@
 enum {
 	DRIFT_GRACE_S = 15, /* Longer than the replacement of one replica takes. */
 	DRIFT_BACKOFF_MIN_MS = 1000,
-	DRIFT_BACKOFF_DOUBLINGS = 6,
 	DRIFT_BACKOFF_MAX_MS = 60000,
 };
 

@@ -9,8 +9,9 @@
 #include <inttypes.h>
 
 #include "agent/kubernetes/internal.h"
+#include "base/backoff.h"
 
-enum { READ_BACKOFF_DOUBLINGS = 5 }; /* From one second. */
+enum { READ_BACKOFF_MAX_S = 32 }; /* It starts at one second. */
 
 static void
 set_failure(struct api_failure *failure, enum err e, const char *message)
@@ -38,9 +39,9 @@ static void
 finish_read(struct workload_entry *entry, enum err e, const char *error)
 {
 	set_failure(&entry->read_failure, e == OK || e == ERR_DENIED ? e : ERR_IO, error);
-	entry->read_retry_ns = clock_mono_ns() + (NS_PER_S << entry->n_read_failures);
-	entry->n_read_failures = e == OK ? 0 :
-	    MIN(entry->n_read_failures + 1, (unsigned)READ_BACKOFF_DOUBLINGS);
+	entry->read_retry_ns = clock_mono_ns() +
+	    (int64_t)backoff_delay(1, READ_BACKOFF_MAX_S, entry->n_read_failures) * NS_PER_S;
+	entry->n_read_failures = e == OK ? 0 : entry->n_read_failures + 1;
 }
 
 static void

@@ -3,9 +3,10 @@
 #include <stdlib.h>
 
 #include "agent/operator/internal.h"
+#include "base/backoff.h"
 
 enum {
-	BACKOFF_SHIFT_MAX = 7, /* The longest delay is 128 s. */
+	BACKOFF_MAX_S = 128,
 	TRANSIENT_FAILURES = 3, /* Fewer in a row do not appear in the status. */
 };
 
@@ -33,8 +34,9 @@ cause_set(struct cause *cause, const char *reason, const char *fmt, ...)
 void
 retry_schedule(struct retry *retry, bool failed)
 {
-	retry->failures = failed ? MIN(retry->failures + 1, (unsigned)BACKOFF_SHIFT_MAX) : 0;
-	retry->due_ns = clock_mono_ns() + (NS_PER_S << retry->failures);
+	retry->failures = failed ? retry->failures + 1 : 0;
+	retry->due_ns = clock_mono_ns() +
+	    (int64_t)backoff_delay(1, BACKOFF_MAX_S, retry->failures) * NS_PER_S;
 }
 
 bool

@@ -12,11 +12,12 @@
 #include "agent/plugin/process.h"
 #include "agent/plugin/protocol.h"
 #include "api/wire/wire.h"
+#include "base/backoff.h"
 #include "base/scoped_name.h"
 
 enum {
 	RESTART_MIN_MS = 1000,
-	RESTART_DOUBLINGS = 4, /* Up to 16 s, about one scaling tick. */
+	RESTART_MAX_MS = 16000, /* About one scaling tick. */
 };
 
 struct plugin_call {
@@ -104,10 +105,9 @@ static void
 on_failure(void *owner, const char *why)
 {
 	struct plugin *plugin = owner;
-	unsigned delay_ms = (unsigned)RESTART_MIN_MS << MIN(plugin->failures,
-	    (unsigned)RESTART_DOUBLINGS);
+	unsigned delay_ms = (unsigned)backoff_delay(RESTART_MIN_MS, RESTART_MAX_MS,
+	    plugin->failures++);
 
-	plugin->failures++;
 	plugin->restart_ns = clock_mono_ns() + delay_ms * NS_PER_MS;
 	stop(plugin, why);
 	log_warn("plugin failed: plugin=%s backoff_ms=%u error=%s", plugin->name, delay_ms,

@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "agent/sync/internal.h"
+#include "base/backoff.h"
 #include "net/io/background_task.h"
 
 enum {
@@ -72,7 +73,6 @@ enroll_with_retries(const struct agent_config *config, struct arena *arena,
 	const char *url = plan->url;
 	char proof[PKI_TOKEN_SIGNATURE_HEX];
 	struct buf request = { 0 }, body = { 0 };
-	unsigned delay_s = RETRY_MIN_S;
 	enum err e = pki_request(config->pki_dir, &request, diag);
 
 	if (e != OK)
@@ -85,7 +85,8 @@ enroll_with_retries(const struct agent_config *config, struct arena *arena,
 	    { "request", value_string(buf_str(&request)) },
 	    { "proved", value_string_c(proof) }, { NULL, VALUE_UNDEF } }),
 	    JSON_COMPACT, &body);
-	for (;;) {
+	for (unsigned retries = 0;; retries++) {
+		unsigned delay_s = (unsigned)backoff_delay(RETRY_MIN_S, RETRY_MAX_S, retries);
 		struct arena *scratch = arena_new();
 		const struct http_reply reply = http_call_blocking(&(struct http_call_options){
 		    .url = url, .body = buf_str(&body), .skip_verify = true }, scratch);
@@ -98,7 +99,6 @@ enroll_with_retries(const struct agent_config *config, struct arena *arena,
 		    "cannot enroll yet, retrying: delay=%us url=%s error=%s",
 		    delay_s, url, diag->text);
 		sleep(delay_s);
-		delay_s = MIN(2 * delay_s, (unsigned)RETRY_MAX_S);
 	}
 	buf_fini(&request);
 	buf_fini(&body);

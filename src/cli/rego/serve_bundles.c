@@ -6,12 +6,10 @@
  * ETag in place. */
 #include "cli/rego/serve_bundles.h"
 
+#include "base/backoff.h"
 #include "cli/rego/bundle_source.h"
 
-enum {
-	DELAY_MIN_MS = 100, /* also the first retry delay, which then doubles */
-	RETRY_DOUBLINGS = 16,
-};
+enum { DELAY_MIN_MS = 100 }; /* also the first retry delay, which then doubles */
 
 #define SAVED_NAME "bundle.tar.gz"
 #define LONG_POLL_TYPE "application/vnd.openpolicyagent.bundles"
@@ -174,13 +172,12 @@ next_delay_ms(const struct polled_bundle *b)
 	uint64_t min = b->source->delay_min_ms, max = b->source->delay_max_ms;
 
 	if (b->failures > 0) {
-		max = MIN(max, (uint64_t)DELAY_MIN_MS <<
-		    MIN(b->failures, (unsigned)RETRY_DOUBLINGS));
+		max = backoff_delay(DELAY_MIN_MS, max, b->failures);
 		min = max / 2;
 	} else if (b->long_polling) {
 		min = max = 0;
 	}
-	min += rng_os_u64() % (max - min + 1);
+	min = backoff_jitter(min, max);
 	return MAX(min, (uint64_t)DELAY_MIN_MS);
 }
 

@@ -10,6 +10,7 @@
  * rejection. */
 #include "controller/bundles/poller.h"
 
+#include "base/backoff.h"
 #include "base/limit_events.h"
 #include "base/resource_limits.h"
 #include "storage/state/data_history.h"
@@ -72,7 +73,6 @@ struct source_poller {
 	struct replica *replica;
 	struct bundle_service *service;
 	struct net_timer *timer;
-	struct rng rng;
 	struct map sources; /* key -> struct source */
 	unsigned n_busy;
 };
@@ -190,16 +190,13 @@ finish(struct source *source, const char *error)
 static void
 fail_with_backoff(struct source *source, const char *error)
 {
-	int64_t every = every_ns(source), backoff = every;
+	uint64_t every = (uint64_t)every_ns(source);
+	uint64_t backoff = backoff_delay(every, (uint64_t)source->kind->backoff_max_ns,
+	    source->n_failed++);
 
-	for (unsigned i = 0;
-	     i < source->n_failed && backoff < source->kind->backoff_max_ns;
-	     i++)
-		backoff = MIN(2 * backoff, source->kind->backoff_max_ns);
-	source->n_failed++;
 	if (backoff > every)
-		source->next_ns = clock_wall_ns() + backoff - (int64_t)rng_below(
-		    &source->poller->rng, (uint64_t)(backoff - every) / 2 + 1);
+		source->next_ns = clock_wall_ns() +
+		    (int64_t)backoff_jitter((every + backoff) / 2, backoff);
 	finish(source, error);
 }
 
@@ -685,7 +682,6 @@ source_poller_start(struct bundle_service *service)
 	poller->rt = service->rt;
 	poller->replica = service->replica;
 	poller->service = service;
-	rng_seed(&poller->rng, rng_os_u64());
 	poller->timer = net_timer_new(poller->rt->loop, on_timer, poller);
 	net_timer_start(poller->timer, PULL_POLL_MS, PULL_POLL_MS);
 	return poller;

@@ -1,5 +1,6 @@
 /* Delivers each receiver's outbox over HTTP, with exponential backoff, and stores
  * its progress through Raft. Receivers share no queue, so none can delay another. */
+#include "base/backoff.h"
 #include "controller/notify/internal.h"
 
 #include <stdio.h>
@@ -220,8 +221,8 @@ on_reply(void *owner, const struct http_reply *reply)
 		if (!wants_refresh(receiver))
 			pause_for(receiver, MESSAGE_GAP_MS);
 	} else {
-		unsigned backoff_s = MIN(1U << MIN(receiver->n_failures, 16U),
-		    (unsigned)BACKOFF_MAX_S);
+		unsigned backoff_s = (unsigned)backoff_delay(1, BACKOFF_MAX_S,
+		    receiver->n_failures);
 		unsigned requested_s = MIN(reply->retry_after_s, (unsigned)RETRY_AFTER_MAX_S);
 
 		receiver->delivery_changed |= receiver->n_failures++ == FAILURES_TOLERATED;

@@ -10,6 +10,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/backoff.h"
 #include "kubernetes/client/filter.h"
 #include "kubernetes/client/protocol.h"
 #include "net/http/client.h"
@@ -178,7 +179,7 @@ call_throttle(struct k8s_call *call, unsigned retry_after_s, struct value status
 	struct k8s_client *client = call->client;
 	uint64_t ms = UINT64_C(1000) * MIN(retry_after_s > 0 ? retry_after_s :
 	    1u << call->retries, (unsigned)RETRY_AFTER_MAX_S);
-	uint64_t until_ms = uv_now(client->loop) + ms + rng_os_u64() % (ms / 4);
+	uint64_t until_ms = uv_now(client->loop) + backoff_jitter(ms, ms + ms / 4);
 	bool local = strstr(buf_cstr(&call->url), "metrics.k8s.io/") != NULL ||
 	    str_find(k8s_string(status, "message"), STR("initializing"), 0) >= 0;
 

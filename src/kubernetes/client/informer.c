@@ -8,6 +8,7 @@
 
 #include <stdio.h>
 
+#include "base/backoff.h"
 #include "kubernetes/client/protocol.h"
 #include "net/net.h"
 
@@ -85,7 +86,7 @@ reflector_retry(struct reflector *r, uint64_t max_ms)
 
 	k8s_call_cancel(r->call);
 	r->call = NULL;
-	net_timer_start(r->timer, 1 + ms - rng_os_u64() % (ms / 3 + 1), 0);
+	net_timer_start(r->timer, 1 + backoff_jitter(ms - ms / 3, ms), 0);
 	r->backoff_ms = MAX(2 * ms, (uint64_t)BACKOFF_MIN_MS);
 }
 

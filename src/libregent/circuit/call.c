@@ -8,12 +8,12 @@
 #include <time.h>
 
 #include "api/row/call_settings.h"
+#include "base/backoff.h"
 #include "libregent/circuit/client.h"
 
 enum {
 	LOCKS = 16,
 	RETRY_AFTER_MAX_MS = 10000, /* A longer Retry-After ends the retries. */
-	BACKOFF_DOUBLINGS_MAX = 31, /* Keeps the shifted backoff within 64 bits. */
 	POLICY_TIMEOUT_US = 1000000,
 };
 
@@ -535,8 +535,7 @@ static bool
 call_back_off(const struct guarded_call *call, unsigned retries)
 {
 	const struct regent_call_settings *s = &call->settings;
-	uint64_t cap_ms = MIN((uint64_t)s->max_backoff_ms,
-	    (uint64_t)s->backoff_ms << MIN(retries, (unsigned)BACKOFF_DOUBLINGS_MAX));
+	uint64_t cap_ms = backoff_delay(s->backoff_ms, s->max_backoff_ms, retries);
 	int64_t deadline_ns = MIN(call->deadline_ns, call->options.deadline_ns);
 	int64_t now_ns = clock_mono_ns();
 	int64_t jitter_ns = (int64_t)(rng_mix((uint64_t)now_ns ^ (uintptr_t)call) %

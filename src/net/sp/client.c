@@ -16,6 +16,7 @@
 #include <nng/protocol/reqrep0/req.h>
 #include <stdio.h>
 
+#include "base/backoff.h"
 #include "net/io/worker_pool.h"
 #include "net/sp/task_barrier.h"
 #include "net/sp/tls_engine.h"
@@ -206,8 +207,7 @@ schedule_redial(struct sp_client *client, int result)
 	*status = (struct sp_client_status){
 		.reachable = result == 0 && !status->connected };
 	IGNORE_RESULT(snprintf(status->error, sizeof(status->error), "%s", error));
-	net_timer_start(client->redial_timer,
-	    wait_ms / 2 + rng_os_u64() % (wait_ms / 2), 0);
+	net_timer_start(client->redial_timer, backoff_jitter(wait_ms / 2, wait_ms), 0);
 	client->backoff_ms = MIN(BACKOFF_FACTOR * wait_ms, (unsigned)BACKOFF_MAX_MS);
 }
 

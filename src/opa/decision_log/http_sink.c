@@ -2,12 +2,12 @@
  * batches adaptively and retries with exponential backoff and jitter. */
 #include <stdio.h>
 
+#include "base/backoff.h"
 #include "opa/decision_log/internal.h"
 
 enum {
 	RETRY_MS = 1000, /* The first retry delay, which then doubles. */
 	RETRY_MAX_MS = 60000,
-	RETRY_DOUBLINGS = 10,
 };
 
 /* -- Lifecycle -- */
@@ -93,28 +93,18 @@ http_sink_has_work(struct http_sink *sink, uint64_t now_ms)
 	return sink->needs_batch || sink->ack_pending;
 }
 
-static uint64_t
-random_between(uint64_t from, uint64_t to)
-{
-	return from + rng_os_u64() % (to - from + 1);
-}
-
 void
 http_sink_schedule(struct http_sink *sink, bool succeeded, uint64_t now_ms)
 {
 	if (succeeded) {
 		sink->failures = 0;
 		sink->due_ms = sink->more ? now_ms : now_ms +
-		    random_between(sink->delay_min_ms, sink->delay_max_ms);
+		    backoff_jitter(sink->delay_min_ms, sink->delay_max_ms);
 	} else {
-		uint64_t max_delay_ms = MAX(sink->delay_max_ms,
-		    (uint64_t)RETRY_MAX_MS);
-		uint64_t wait = MIN(max_delay_ms, (uint64_t)RETRY_MS <<
-		    MIN(sink->failures, (unsigned)RETRY_DOUBLINGS));
+		uint64_t wait = backoff_delay(RETRY_MS,
+		    MAX(sink->delay_max_ms, (uint64_t)RETRY_MAX_MS), sink->failures++);
 
-		/* Jitter keeps many senders from retrying at the same time. */
-		sink->due_ms = now_ms + random_between(wait / 2, wait);
-		sink->failures++;
+		sink->due_ms = now_ms + backoff_jitter(wait / 2, wait);
 	}
 }
 

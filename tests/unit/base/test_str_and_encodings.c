@@ -7,6 +7,7 @@
 
 #include <cmocka.h>
 
+#include "base/backoff.h"
 #include "base/base.h"
 
 static void
@@ -285,6 +286,18 @@ the_same_seed_gives_the_same_numbers(void **state)
 	}
 }
 
+static void
+backoff_doubles_up_to_its_limit(void **state)
+{
+	UNUSED(state);
+	assert_int_equal(backoff_delay(100, 1000, 0), 100);
+	assert_int_equal(backoff_delay(100, 1000, 3), 800);
+	assert_int_equal(backoff_delay(100, 1000, 4), 1000);
+	assert_int_equal(backoff_delay(100, UINT64_MAX, 64), UINT64_MAX);
+	assert_int_equal(backoff_delay(0, 1000, 1000), 0);
+	assert_int_equal(backoff_jitter(5, 5), 5);
+}
+
 int
 main(void)
 {
@@ -303,6 +316,7 @@ main(void)
 		cmocka_unit_test(rfc3339_round_trips),
 		cmocka_unit_test(diagnostic_includes_location),
 		cmocka_unit_test(the_same_seed_gives_the_same_numbers),
+		cmocka_unit_test(backoff_doubles_up_to_its_limit),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
