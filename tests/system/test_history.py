@@ -220,7 +220,7 @@ def test_backtest_reports_candidate_results(fleet, tmp_path):
     output = fleet.any().regent(*table)
     assert WEB in output.out and "1 of 1 targets" in output.out, output
     output = fleet.any().regent(*page)
-    assert output.out.count("<svg") == 1 and output.out.endswith("</html>\n")
+    assert output.out.count("<svg") == 1 and output.out.startswith("<!DOCTYPE html>")
     output = fleet.any().regent(*fail_if)
     assert output.code == 3 and "condition is true" in output.err, output
     output = fleet.any().regent("replay", "1", "--region", "eu", "--fail-if",

@@ -293,25 +293,15 @@ replay_html(struct arena *arena, const struct replay_report *report,
 	size_t n = find_divergent(arena, report, &divergent);
 	struct buf text = { 0 };
 
-	buf_add_c(out,
-	    "<!DOCTYPE html>\n<html lang=\"en\">\n<head><meta "
-	    "charset=\"utf-8\"><title>Replay</title>\n<style>body { font: "
-	    "14px sans-serif; max-width: 900px; margin: 2em auto "
-	    "}</style></head>\n<body>\n<h1>Backtest of ");
-	markup_escape(str_from_c(report->policy), MARKUP_HTML, out);
-	buf_add_c(out, " in region ");
-	markup_escape(str_from_c(report->region), MARKUP_HTML, out);
-	buf_add_c(out, "</h1>\n<pre>");
+	markup_html_page(arena_printf(arena, "Backtest of %s in region %s", report->policy,
+	    report->region), out);
 	write_totals(arena, report, &text);
 	buf_add_byte(&text, '\n');
 	write_coverage(report, &text);
-	markup_escape(buf_str(&text), MARKUP_HTML, out);
+	markup_html_element("pre", "", buf_str(&text), out);
 	buf_fini(&text);
-	buf_printf(out,
-	    "</pre>\n<p>%zu of %zu targets would have had different replica "
-	    "counts.</p>\n",
+	buf_printf(out, "<p>%zu of %zu targets would have had different replica counts.</p>\n",
 	    n, report->n_targets);
 	for (size_t i = 0; i < MIN(n, (size_t)CHARTED_MAX); i++)
 		write_chart(arena, report, divergent[i], out);
-	buf_add_c(out, "</body>\n</html>\n");
 }

@@ -315,9 +315,7 @@ write_html(const struct sim_scenario *scenario, const struct sim_run *runs,
 	struct buf text = { 0 };
 
 	write_text(scenario, runs, n, &text);
-	buf_add_c(out, "<pre>");
-	markup_escape(buf_str(&text), MARKUP_HTML, out);
-	buf_add_c(out, "</pre>\n");
+	markup_html_element("pre", "", buf_str(&text), out);
 	for (size_t k = 0; k < n; k++)
 		write_charts(&runs[k], out);
 	buf_fini(&text);
@@ -447,7 +445,7 @@ simulate_all(const struct call *call, const struct sim_scenarios *scenarios,
 	struct buf out = { 0 };
 
 	if (simulate_output(options) == SIMULATE_HTML)
-		buf_add_c(&out, SIMULATE_HTML_HEAD);
+		markup_html_page("Simulated scenarios", &out);
 	for (size_t i = 0;
 	     i < scenarios->n && (code == EXIT_OK || code == EXIT_WORSE); i++) {
 		if (!is_selected(&options->only, scenarios->items[i].name))

@@ -7,10 +7,6 @@
 
 enum simulate_output { SIMULATE_TEXT, SIMULATE_JSON, SIMULATE_HTML };
 
-#define SIMULATE_HTML_HEAD \
-	"<!DOCTYPE html>\n<meta charset=\"utf-8\">\n" \
-	"<title>regent simulate</title>\n"
-
 struct simulate_trace_options {
 	const char *file, *budget;
 	int64_t startup_ns, latency_ns, warm_up_ns;

@@ -190,9 +190,8 @@ write_html(struct arena *arena, const struct comparison *c, struct buf *out)
 	struct buf text = { 0 };
 
 	write_text(arena, c, &text);
-	buf_add_c(out, SIMULATE_HTML_HEAD "<pre>");
-	markup_escape(buf_str(&text), MARKUP_HTML, out);
-	buf_add_c(out, "</pre>\n");
+	markup_html_page("Simulated load trace", out);
+	markup_html_element("pre", "", buf_str(&text), out);
 	buf_fini(&text);
 	for (const struct run *r = c->runs; r < c->runs + c->n; r++) {
 		size_t n = (size_t)((c->trace.length_s + r->point_s - 1) /

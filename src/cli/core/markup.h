@@ -1,4 +1,4 @@
-/* Text helpers for output formats: escaping for roff and HTML, and word wrapping.
+/* Text helpers for output formats: escaping for roff and HTML, HTML pages, and word wrapping.
  * All functions append to the caller's buffer and keep no state. */
 #pragma once
 
@@ -18,3 +18,11 @@ void markup_wrap(struct str text, size_t indent, struct buf *out);
 
 /* Appends `text`, escaping the characters that are special in `form`. */
 void markup_escape(struct str text, enum markup_form form, struct buf *out);
+
+/* Starts a self-contained HTML page with `title` as its heading. The page can run no script and
+ * load nothing. Its content follows, and needs no end tags. */
+void markup_html_page(const char *title, struct buf *out);
+
+/* Appends an HTML element with the escaped `text`. `attributes` is "" or starts with a space. */
+void markup_html_element(const char *tag, const char *attributes, struct str text,
+    struct buf *out);

@@ -9,23 +9,6 @@
 #define UNCOUNTED "totals.estimated_saving.uncounted_replica_hours"
 #define LIMITED "totals.regent.estimated_minutes_limited"
 
-static const char html_head[] =
-    "<!DOCTYPE html>\n<html lang=\"en\">\n<meta charset=\"utf-8\">\n"
-    "<meta name=\"viewport\" content=\"width=device-width, initial-scale=1\">\n"
-    "<meta http-equiv=\"Content-Security-Policy\" "
-    "content=\"default-src 'none'; style-src 'unsafe-inline'\">\n"
-    "<title>Regent report</title>\n<style>\n"
-    "body{font:15px/1.5 system-ui,sans-serif;color:#1c2430;background:#fff;"
-    "max-width:76rem;margin:2rem auto;padding:0 1rem}\n"
-    "h2{margin-top:2rem}p{max-width:56rem}div{overflow:auto;max-height:40rem}\n"
-    "svg{width:100%;min-width:44rem;height:auto}\n"
-    "table{border-collapse:collapse;width:100%;font-size:14px;"
-    "font-variant-numeric:tabular-nums}\n"
-    "th{font-size:12px;color:#555;background:#fff;position:sticky;top:0}\n"
-    "th,td{padding:.3rem .6rem;border-bottom:1px solid #e3e6ea;text-align:right}\n"
-    "td{white-space:nowrap}.text{text-align:left}.text:last-child{white-space:normal}\n"
-    "</style>\n<h1>Regent beside your autoscaler</h1>\n";
-
 struct page {
 	struct arena *arena;
 	struct value report;
@@ -113,18 +96,10 @@ figure(const struct page *p, const char *path, enum format format)
 /* Elements */
 
 static void
-add_element(const struct page *p, const char *tag, const char *attributes, const char *text)
-{
-	buf_printf(p->out, "<%s%s>", tag, attributes);
-	markup_escape(str_from_c(text), MARKUP_HTML, p->out);
-	buf_printf(p->out, "</%s>\n", tag);
-}
-
-static void
 add_block(const struct page *p, const char *tag, const char *text)
 {
 	if (p->html) {
-		add_element(p, tag, "", text);
+		markup_html_element(tag, "", str_from_c(text), p->out);
 		return;
 	}
 	if (p->out->len != 0)
@@ -168,9 +143,10 @@ add_table(const struct page *p, const char *title, struct value rows,
 	for (uint32_t i = 0; i <= rows.len; i++) {
 		buf_add_c(p->out, "<tr>");
 		for (const struct column *c = columns; c->head != NULL; c++)
-			add_element(p, i == 0 ? "th" : "td",
-			    c->format == TEXT ? " class=\"text\"" : "", i == 0 ? c->head :
-			    format_at(p, rows.items[i - 1], c->path, c->format));
+			markup_html_element(i == 0 ? "th" : "td",
+			    c->format == TEXT ? " class=\"text\"" : "",
+			    str_from_c(i == 0 ? c->head :
+				format_at(p, rows.items[i - 1], c->path, c->format)), p->out);
 		buf_add_c(p->out, "</tr>\n");
 	}
 	buf_add_c(p->out, "</table></div>\n");
@@ -302,7 +278,7 @@ report_render(struct arena *arena, struct value report, bool html, struct buf *o
 	struct value targets = list_at(report, "targets");
 
 	if (html)
-		buf_add_c(out, html_head);
+		markup_html_page("Regent beside your autoscaler", out);
 	if (show_value_at(report, "period.from").tag != VALUE_STRING) {
 		add_block(&p, "p", arena_printf(arena, "There is nothing to compare in the last "
 		    "%s. A target needs observe mode, metrics and an observed replica count. "
