@@ -5,15 +5,16 @@
  * client that completed the HTTP/2 preface and reads its output is evicted only
  * when the server is full and it has no authorized call. A namespace has calls on at most its
  * share of the connections. */
-#include <arpa/inet.h>
 #include <errno.h>
 #include <netinet/tcp.h>
+#include <sys/queue.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
 #include "base/limit_events.h"
 #include "base/resource_limits.h"
 #include "net/grpc/session.h"
+#include "net/io/conn_limit.h"
 #include "net/io/fd_budget.h"
 #include "net/net.h"
 
@@ -37,7 +38,7 @@ struct conn {
 	int64_t since_ns, last_read_ns; /* times of the accept and the last read */
 	int64_t wrote_ns; /* time of the last write progress */
 	bool closing;
-	struct conn *next, **link;
+	LIST_ENTRY(conn) link;
 };
 
 struct grpc_server {
@@ -49,7 +50,7 @@ struct grpc_server {
 	uv_timer_t timer;
 	unsigned handles; /* open libuv handles, including the connections' */
 	unsigned conns_max, host_conns_max, n_conns;
-	struct conn *conns; /* newest first */
+	LIST_HEAD(, conn) conns; /* newest first */
 	struct client_quota calls;
 	struct namespace_share connections;
 	struct ratelimited_warning limit_warning;
@@ -101,9 +102,7 @@ conn_close(struct conn *conn)
 	conn->closing = true;
 	conn->server->partial -= conn->partial;
 	conn->server->n_conns--;
-	*conn->link = conn->next;
-	if (conn->next != NULL)
-		conn->next->link = conn->link;
+	LIST_REMOVE(conn, link);
 	uv_close((uv_handle_t *)&conn->poll, conn_closed);
 }
 
@@ -191,13 +190,13 @@ conn_count(struct conn *conn)
 {
 	struct grpc_server *server = conn->server;
 	size_t partial = grpc_session_partial(conn->session);
-	struct conn *largest = conn;
+	struct conn *largest = conn, *c;
 
 	server->partial += partial - conn->partial;
 	conn->partial = partial;
 	if (server->partial <= LIMIT_PARTIAL_BYTES)
 		return;
-	for (struct conn *c = server->conns; c != NULL; c = c->next)
+	LIST_FOREACH(c, &server->conns, link)
 		if (c->partial > largest->partial)
 			largest = c;
 	limit_reached(LIMIT_ID_PARTIAL_BYTES);
@@ -294,61 +293,37 @@ conn_get_peer(void *data, struct http_principal *ret)
 		ret->identity = *pki_peer_identity(peer);
 }
 
-/* Returns true if `conn` should be evicted before `other`: first connections
- * without an HTTP/2 preface, then the least recently active. */
-static bool
-evicts_before(const struct conn *conn, const struct conn *other)
-{
-	bool established = grpc_session_is_established(conn->session);
-
-	if (established != grpc_session_is_established(other->session))
-		return !established;
-	return conn->last_read_ns < other->last_read_ns;
-}
-
-/* Returns true if a new connection fits, evicting one without calls if
- * necessary. A host that has used its share can only evict its own connections. The new
- * connections of other hosts are spared while they are few, or a flood would end every
- * handshake. */
+/* Returns true if a new connection fits, evicting one without calls if necessary. */
 static bool
 reserve_slot(struct grpc_server *server, const struct sockaddr_storage *from)
 {
-	struct conn *idle = NULL, *host_idle = NULL, *established = NULL;
-	unsigned n_from_host = 0, n_new = 0;
+	struct eviction eviction = { 0 };
+	unsigned n_from_host = 0;
+	struct conn *victim, *c;
 	bool host_full;
 
-	for (struct conn *c = server->conns; c != NULL; c = c->next) {
+	LIST_FOREACH(c, &server->conns, link) {
 		bool same_host = net_address_is_same_host(&c->from, from);
 
 		n_from_host += same_host;
-		if (grpc_session_is_in_use(c->session))
-			continue;
-		if (!grpc_session_is_established(c->session))
-			n_new++;
-		else if (established == NULL || evicts_before(c, established))
-			established = c;
-		if (idle == NULL || evicts_before(c, idle))
-			idle = c;
-		if (same_host && (host_idle == NULL || evicts_before(c, host_idle)))
-			host_idle = c;
+		if (!grpc_session_is_in_use(c->session))
+			eviction_add(&eviction, (struct idle_conn){ c,
+			    grpc_session_is_established(c->session), c->last_read_ns }, same_host);
 	}
 	host_full = server->host_conns_max != 0 &&
 	    n_from_host >= server->host_conns_max;
 	if (!host_full && server->n_conns < server->conns_max)
 		return true;
-	if (host_full || (host_idle != NULL && !grpc_session_is_established(host_idle->session)))
-		idle = host_idle;
-	else if (server->host_conns_max != 0 && established != NULL &&
-	    n_new < server->conns_max / 4)
-		idle = established;
-	if (idle != NULL)
-		conn_close(idle);
+	victim = eviction_choose(&eviction, host_full,
+	    server->host_conns_max == 0 ? 0 : server->conns_max);
+	if (victim != NULL)
+		conn_close(victim);
 	else
 		log_warn_ratelimited(&server->limit_warning,
 		    "gRPC connection limit reached: connections=%u max=%u "
 		    "host_connections=%u",
 		    server->n_conns, server->conns_max, n_from_host);
-	return idle != NULL;
+	return victim != NULL;
 }
 
 static void
@@ -377,11 +352,7 @@ conn_new(struct grpc_server *server, int fd, const struct sockaddr_storage *from
 		pki_session_allow_12(conn->tls);
 		pki_session_allow_anonymous(conn->tls, "h2");
 	}
-	conn->next = server->conns;
-	conn->link = &server->conns;
-	if (conn->next != NULL)
-		conn->next->link = &conn->next;
-	server->conns = conn;
+	LIST_INSERT_HEAD(&server->conns, conn, link);
 	server->n_conns++;
 	server->handles++;
 	MUST(uv_poll_init(server->loop, &conn->poll, fd) == 0);
@@ -447,10 +418,10 @@ server_poll(uv_timer_t *timer)
 	server->handshakes_deferred = false;
 	http_listener_poll(&server->listener);
 	MUST(uv_poll_start(&server->poll, UV_READABLE, server_ready) == 0);
-	for (conn = server->conns; conn != NULL; conn = next) {
+	for (conn = LIST_FIRST(&server->conns); conn != NULL; conn = next) {
 		bool keep = conn_poll(conn, now_ns);
 
-		next = conn->next;
+		next = LIST_NEXT(conn, link);
 		if (keep)
 			conn_write(conn);
 		else
@@ -502,8 +473,11 @@ grpc_server_new(uv_loop_t *loop, const struct grpc_config *config,
 void
 grpc_server_resume(struct grpc_server *server)
 {
-	for (struct conn *c = server == NULL ? NULL : server->conns; c != NULL; c = c->next)
-		grpc_session_resume(c->session);
+	struct conn *conn;
+
+	if (server != NULL)
+		LIST_FOREACH(conn, &server->conns, link)
+			grpc_session_resume(conn->session);
 }
 
 void
@@ -511,8 +485,8 @@ grpc_server_free(struct grpc_server *server)
 {
 	if (server == NULL)
 		return;
-	while (server->conns != NULL) {
-		struct conn *conn = server->conns;
+	while (!LIST_EMPTY(&server->conns)) {
+		struct conn *conn = LIST_FIRST(&server->conns);
 
 		grpc_session_stop(conn->session);
 		conn_write(conn);
@@ -525,14 +499,5 @@ grpc_server_free(struct grpc_server *server)
 unsigned
 grpc_server_port(const struct grpc_server *server)
 {
-	struct sockaddr_storage address;
-	socklen_t len = sizeof(address);
-
-	if (getsockname(server->fd, (struct sockaddr *)&address, &len) != 0)
-		return 0;
-	if (address.ss_family == AF_INET6)
-		return ntohs(((struct sockaddr_in6 *)&address)->sin6_port);
-	if (address.ss_family == AF_INET)
-		return ntohs(((struct sockaddr_in *)&address)->sin_port);
-	return 0;
+	return net_socket_port(server->fd);
 }

@@ -10,8 +10,6 @@
 #include <netdb.h>
 #include <strings.h>
 #include <sys/socket.h>
-#include <sys/stat.h>
-#include <sys/un.h>
 #include <unistd.h>
 
 #include "net/http/origin_check.h"
@@ -20,60 +18,26 @@
 #include "net/io/background_task.h"
 #include "net/net.h"
 
-enum { LISTEN_BACKLOG = 128 };
-
 #define BEARER "Bearer " /* Authorization scheme */
 
 /* -- Listening ------------------------------------------------------------- */
 
 static enum err
-listen_on(const struct http_listener *listener, int fd,
-    const struct sockaddr *address, socklen_t len, struct diag *diag)
-{
-	int on = 1;
-
-	IGNORE_RESULT(setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on)));
-	if (bind(fd, address, len) != 0 || listen(fd, LISTEN_BACKLOG) != 0)
-		return err_errno(diag, listener->config.address);
-	return OK;
-}
-
-static enum err
-listen_unix(struct http_listener *listener, const char *path, int *ret_fd,
-    struct diag *diag)
-{
-	struct sockaddr_un address = { .sun_family = AF_UNIX };
-	mode_t mode = listener->config.unix_mode;
-	enum err e = net_unix_clear(path, SOCK_STREAM, diag);
-
-	if (e != OK)
-		return e;
-	/* net_unix_clear() checked the length. */
-	memcpy(address.sun_path, path, strlen(path) + 1);
-	*ret_fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-	if (*ret_fd < 0)
-		return err_errno(diag, "socket");
-	e = listen_on(listener, *ret_fd, (struct sockaddr *)&address,
-	    sizeof(address), diag);
-	if (e == OK)
-		listener->unix_path = mem_strdup(path);
-	if (e == OK && mode != 0 && chmod(path, mode) != 0)
-		e = err_errno(diag, path);
-	return e;
-}
-
-static enum err
-parse_tcp(struct http_listener *listener, struct net_address *ret, struct diag *diag)
+parse_address(struct http_listener *listener, struct net_address *ret, struct diag *diag)
 {
 	const struct http_listener_config *config = &listener->config;
 	struct net_address address;
 	enum err e = net_address_parse(config->address, &address, diag);
 
-	if (e == OK && net_address_is_unix(&address))
-		e = err_set(diag, ERR_INVAL, "%s: write a socket path as "
-		    "unix:PATH", address.text);
 	if (e != OK)
 		return e;
+	if (strncmp(config->address, "unix:", 5) == 0) {
+		*ret = address;
+		return OK;
+	}
+	if (net_address_is_unix(&address))
+		return err_set(diag, ERR_INVAL, "%s: write a socket path as unix:PATH",
+		    address.text);
 	listener->loopback = net_address_is_local(&address);
 	listener->remote = !listener->loopback;
 	listener->secure = config->always_tls ||
@@ -84,22 +48,6 @@ parse_tcp(struct http_listener *listener, struct net_address *ret, struct diag *
 		    "with --insecure", address.text);
 	*ret = address;
 	return OK;
-}
-
-static enum err
-listen_tcp(struct http_listener *listener, int *ret_fd, struct diag *diag)
-{
-	struct net_address address = { .len = 0 };
-	enum err e = parse_tcp(listener, &address, diag);
-
-	if (e != OK)
-		return e;
-	*ret_fd = socket(address.sockaddr.ss_family,
-	    SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-	if (*ret_fd < 0)
-		return err_errno(diag, "socket");
-	return listen_on(listener, *ret_fd, (struct sockaddr *)&address.sockaddr,
-	    address.len, diag);
 }
 
 struct token_reloader {
@@ -144,14 +92,16 @@ enum err
 http_listener_open(struct http_listener *listener, uv_loop_t *loop,
     const struct http_listener_config *config, int *ret_fd, struct diag *diag)
 {
+	struct net_address address = { .len = 0 };
 	int fd = -1;
 	enum err e;
 
 	listener->config = *config;
-	if (strncmp(config->address, "unix:", 5) == 0)
-		e = listen_unix(listener, config->address + 5, &fd, diag);
-	else
-		e = listen_tcp(listener, &fd, diag);
+	e = parse_address(listener, &address, diag);
+	if (e == OK)
+		e = net_socket_open(&address, SOCK_STREAM, config->unix_mode, &fd, diag);
+	if (e == OK && net_address_is_unix(&address))
+		listener->unix_path = mem_strdup(net_address_path(&address));
 	/* Some handlers require a token from local clients too. */
 	if (e == OK && config->tokens != NULL && config->tokens[0] != '\0')
 		e = tokens_open(config->tokens, &listener->tokens, diag);
@@ -169,12 +119,8 @@ http_listener_check(const struct http_listener_config *config, struct diag *diag
 {
 	struct http_listener listener = { .config = *config };
 	struct net_address address;
-	enum err e = OK;
+	enum err e = config->address[0] == '\0' ? OK : parse_address(&listener, &address, diag);
 
-	if (strncmp(config->address, "unix:", 5) == 0)
-		e = net_address_parse(config->address, &address, diag);
-	else if (config->address[0] != '\0')
-		e = parse_tcp(&listener, &address, diag);
 	if (e == OK && config->tokens != NULL && config->tokens[0] != '\0')
 		e = tokens_open(config->tokens, &listener.tokens, diag);
 	http_listener_close(&listener);

@@ -13,6 +13,7 @@
 #include "net/http/http.h"
 #include "net/http/handshake_throttle.h"
 #include "net/http/server_tls.h"
+#include "net/io/conn_limit.h"
 #include "net/net.h"
 
 enum { READ_MS = 1000 }; /* a response unread for this long counts as idle */
@@ -86,44 +87,33 @@ is_near_limit(unsigned n, unsigned max)
 	return max != 0 && n > max / 4 * 3;
 }
 
-/* Evicts an idle connection if the server or the new client's host is near its
- * limit. Prefers connections that never sent a request, then the oldest. The new connections of
- * other hosts are spared while they are few, or a flood would end every handshake. */
+/* Evicts an idle connection if the server or the new client's host is near its limit. A
+ * connection is established once it has sent a request, and ranks by the order of accepts. */
 static void
 evict_if_needed(const struct http_conn_set *set)
 {
 	const struct http_conn *newest = set->newest;
-	struct http_conn *oldest = NULL, *host_oldest = NULL, *oldest_used = NULL, *v;
-	int64_t now_ns = clock_mono_ns();
-	unsigned n_from_host = 1, n_new = 0;
+	struct eviction eviction = { 0 };
+	int64_t now_ns = clock_mono_ns(), rank = 0;
+	unsigned n_from_host = 1;
+	struct http_conn *victim;
+	bool host_full;
 
-	for (v = newest->next; v != NULL; v = v->next) {
-		bool same_host = net_address_is_same_host(&v->from, &newest->from);
+	for (struct http_conn *v = newest->next; v != NULL; v = v->next) {
+		bool same_host = set->host_max != 0 &&
+		    net_address_is_same_host(&v->from, &newest->from);
 
 		n_from_host += same_host;
-		if (!conn_is_idle(v, now_ns))
-			continue;
-		if (v->had_request)
-			oldest_used = v;
-		else
-			n_new++;
-		if (oldest == NULL || !v->had_request || oldest->had_request)
-			oldest = v;
-		if (same_host &&
-		    (host_oldest == NULL || !v->had_request ||
-			host_oldest->had_request))
-			host_oldest = v;
+		if (conn_is_idle(v, now_ns))
+			eviction_add(&eviction, (struct idle_conn){ v, v->had_request, rank-- },
+			    same_host);
 	}
-	if (is_near_limit(n_from_host, set->host_max))
-		oldest = host_oldest;
-	else if (!is_near_limit(set->n, set->max))
+	host_full = is_near_limit(n_from_host, set->host_max);
+	if (!host_full && !is_near_limit(set->n, set->max))
 		return;
-	else if (set->host_max != 0 && host_oldest != NULL && !host_oldest->had_request)
-		oldest = host_oldest;
-	else if (set->host_max != 0 && oldest_used != NULL && n_new < set->max / 4)
-		oldest = oldest_used;
-	if (oldest != NULL)
-		conn_shutdown(oldest);
+	victim = eviction_choose(&eviction, host_full, set->host_max == 0 ? 0 : set->max);
+	if (victim != NULL)
+		conn_shutdown(victim);
 }
 
 enum err

@@ -921,15 +921,6 @@ http_server_port(const struct http_server *server)
 {
 	const union MHD_DaemonInfo *info = MHD_get_daemon_info(server->daemon,
 	    MHD_DAEMON_INFO_LISTEN_FD);
-	struct sockaddr_storage address;
-	socklen_t len = sizeof(address);
 
-	if (info == NULL || getsockname(info->listen_fd,
-	    (struct sockaddr *)&address, &len) != 0)
-		return 0;
-	if (address.ss_family == AF_INET6)
-		return ntohs(((struct sockaddr_in6 *)&address)->sin6_port);
-	if (address.ss_family == AF_INET)
-		return ntohs(((struct sockaddr_in *)&address)->sin_port);
-	return 0;
+	return info == NULL ? 0 : net_socket_port(info->listen_fd);
 }

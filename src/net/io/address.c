@@ -1,4 +1,4 @@
-/* Parses and formats IPv4, IPv6 and Unix socket addresses, without DNS. */
+/* Parses, formats and binds IPv4, IPv6 and Unix socket addresses, without DNS. */
 #include "net/io/address.h"
 
 #include <arpa/inet.h>
@@ -141,6 +141,13 @@ net_address_is_unix(const struct net_address *address)
 	return address->sockaddr.ss_family == AF_UNIX;
 }
 
+const char *
+net_address_path(const struct net_address *address)
+{
+	return net_address_is_unix(address) ?
+	    ((const struct sockaddr_un *)&address->sockaddr)->sun_path : NULL;
+}
+
 bool
 net_address_is_local(const struct net_address *address)
 {
@@ -232,4 +239,46 @@ net_unix_clear(const char *path, int type, struct diag *diag)
 	if (unlink(path) != 0 && errno != ENOENT)
 		return err_errno(diag, path);
 	return OK;
+}
+
+enum err
+net_socket_open(const struct net_address *address, int type, unsigned mode, int *ret_fd,
+    struct diag *diag)
+{
+	const char *path = net_address_path(address);
+	enum err e = path == NULL ? OK : net_unix_clear(path, type, diag);
+	int fd, on = 1;
+	bool is_bound;
+
+	if (e != OK)
+		return e;
+	fd = socket(address->sockaddr.ss_family, type | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+	if (fd < 0)
+		return err_errno(diag, "socket");
+	/* With UDP, this option would let two processes share the port. */
+	if (type == SOCK_STREAM)
+		IGNORE_RESULT(setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on)));
+	is_bound = bind(fd, (const struct sockaddr *)&address->sockaddr, address->len) == 0;
+	/* No client can connect before listen(), so the mode applies to all. */
+	if (is_bound && (path == NULL || mode == 0 || chmod(path, mode) == 0) &&
+	    (type != SOCK_STREAM || listen(fd, NET_BACKLOG) == 0)) {
+		*ret_fd = fd;
+		return OK;
+	}
+	e = err_errno(diag, address->text);
+	if (is_bound && path != NULL)
+		IGNORE_RESULT(unlink(path));
+	IGNORE_RESULT(close(fd));
+	return e;
+}
+
+unsigned
+net_socket_port(int fd)
+{
+	struct sockaddr_storage bound = { 0 };
+
+	IGNORE_RESULT(getsockname(fd, (struct sockaddr *)&bound, &(socklen_t){ sizeof(bound) }));
+	if (bound.ss_family == AF_INET6)
+		return ntohs(((struct sockaddr_in6 *)&bound)->sin6_port);
+	return bound.ss_family == AF_INET ? ntohs(((struct sockaddr_in *)&bound)->sin_port) : 0;
 }

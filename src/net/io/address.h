@@ -1,4 +1,4 @@
-/* Socket addresses: parsing and formatting of HOST:PORT and Unix socket paths. */
+/* Socket addresses: parsing, formatting and binding of HOST:PORT and Unix socket paths. */
 #pragma once
 
 #include <stdbool.h>
@@ -9,6 +9,7 @@
 
 enum {
 	NET_ADDRESS_TEXT_MAX = 128, /* buffer size, including the NUL */
+	NET_BACKLOG = 128,
 };
 
 struct net_address {
@@ -33,10 +34,19 @@ bool net_is_host_name(const char *host);
 
 /* Returns true for a Unix socket address. */
 bool net_address_is_unix(const struct net_address *address);
+/* Returns the path of a Unix socket address, or NULL for any other. */
+const char *net_address_path(const struct net_address *address);
 /* Removes a stale Unix socket at `path`. Returns ERR_EXISTS if a process
  * listens on it or the file is not a socket. */
 MUST_CHECK enum err net_unix_clear(const char *path, int type,
     struct diag *diag);
+/* Opens a nonblocking socket of `type`, bound to `address`. A stream socket also listens. A Unix
+ * socket gets `mode` unless that is 0, and the caller must unlink it. Fails like
+ * net_unix_clear(), or with ERR_IO. */
+MUST_CHECK enum err net_socket_open(const struct net_address *address, int type, unsigned mode,
+    int *ret_fd, struct diag *diag);
+/* Returns the local port of a socket, or 0 if it has none. */
+unsigned net_socket_port(int fd);
 /* Returns true for a loopback or Unix socket address. */
 bool net_address_is_local(const struct net_address *address);
 /* Returns true if both have one IP address, ignoring ports. Always false for

@@ -121,3 +121,33 @@ conn_limit_pick_victim(const struct conn_limit *limit, struct conn_slot *slot)
 	}
 	return first != NULL ? first : slot;
 }
+
+static void
+keep_better_victim(struct idle_conn *best, struct idle_conn idle)
+{
+	if (best->conn == NULL ||
+	    (idle.established == best->established ? idle.rank < best->rank : best->established))
+		*best = idle;
+}
+
+void
+eviction_add(struct eviction *eviction, struct idle_conn idle, bool same_host)
+{
+	keep_better_victim(&eviction->any, idle);
+	if (same_host)
+		keep_better_victim(&eviction->of_host, idle);
+	if (idle.established)
+		keep_better_victim(&eviction->established, idle);
+	else
+		eviction->n_new++;
+}
+
+void *
+eviction_choose(const struct eviction *eviction, bool host_full, unsigned capacity)
+{
+	if (host_full || (eviction->of_host.conn != NULL && !eviction->of_host.established))
+		return eviction->of_host.conn;
+	if (eviction->established.conn != NULL && eviction->n_new < capacity / 4)
+		return eviction->established.conn;
+	return eviction->any.conn;
+}

@@ -51,3 +51,23 @@ void conn_limit_set_partial(struct conn_limit *limit, struct conn_slot *slot,
  * other can be evicted, or NULL if all limits are met. */
 struct conn_slot *conn_limit_pick_victim(const struct conn_limit *limit,
     struct conn_slot *slot);
+
+/* An idle connection of a server that also evicts established ones, as HTTP and gRPC do. */
+struct idle_conn {
+	void *conn;
+	bool established; /* Others are evicted first. */
+	int64_t rank; /* Then the lowest is. */
+};
+
+struct eviction { /* The best victims so far. Zero-initialize. */
+	struct idle_conn any, of_host, established;
+	unsigned n_new; /* Candidates that are not established. */
+};
+
+/* Adds a candidate. `same_host` means that it is from the host of the new connection. */
+void eviction_add(struct eviction *eviction, struct idle_conn idle, bool same_host);
+
+/* Returns the connection to evict, or NULL. A host that has used its share (`host_full`) can
+ * only evict its own. The new connections of other hosts are spared while they are fewer than a
+ * quarter of `capacity`, or a flood would end every handshake. Pass 0 to spare none. */
+void *eviction_choose(const struct eviction *eviction, bool host_full, unsigned capacity);

@@ -22,7 +22,6 @@ struct datagram_listener {
 	void *owner;
 	uv_poll_t poll;
 	int fd;
-	unsigned port;
 	char *path; /* Unlinked on close; NULL for UDP. */
 	char packet[PACKET_MAX];
 };
@@ -44,44 +43,6 @@ listener_readable(uv_poll_t *poll, int status, int events)
 		listener->fn(listener->owner,
 		    str_from(listener->packet, (size_t)n));
 	}
-}
-
-static enum err
-listener_bind(struct datagram_listener *listener, const struct net_address *address,
-    struct diag *diag)
-{
-	const struct sockaddr *sockaddr = (const void *)&address->sockaddr;
-	struct sockaddr_storage bound;
-	socklen_t len = sizeof(bound);
-	int size = LISTEN_BUFFER;
-	enum err e;
-
-	listener->fd = socket(sockaddr->sa_family,
-	    SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-	if (listener->fd < 0)
-		return err_errno(diag, "socket");
-	if (net_address_is_unix(address)) {
-		const char *path = address->text;
-
-		path += strncmp(path, "unix:", 5) == 0 ? 5 : 0;
-		e = net_unix_clear(path, SOCK_DGRAM, diag);
-		if (e != OK)
-			return e;
-		listener->path = mem_strdup(path);
-	}
-	if (bind(listener->fd, sockaddr, address->len) != 0)
-		return err_errno(diag, address->text);
-	if (listener->path != NULL)
-		IGNORE_RESULT(chmod(listener->path, LISTEN_MODE));
-	/* The kernel clamps the size to its limit. */
-	IGNORE_RESULT(setsockopt(listener->fd, SOL_SOCKET, SO_RCVBUF, &size,
-	    sizeof(size)));
-	if (getsockname(listener->fd, (struct sockaddr *)&bound, &len) == 0 &&
-	    bound.ss_family != AF_UNIX)
-		listener->port = ntohs(bound.ss_family == AF_INET ?
-		    ((struct sockaddr_in *)&bound)->sin_port :
-		    ((struct sockaddr_in6 *)&bound)->sin6_port);
-	return OK;
 }
 
 static void
@@ -115,20 +76,22 @@ datagram_open(uv_loop_t *loop, const char *text, bool insecure, datagram_fn *fn,
 	struct datagram_listener *listener;
 	struct net_address address;
 	enum err e = datagram_parse_address(text, insecure, &address, diag);
+	int fd = -1, size = LISTEN_BUFFER;
 
+	if (e == OK)
+		e = net_socket_open(&address, SOCK_DGRAM, 0, &fd, diag);
 	if (e != OK)
 		return e;
 	listener = mem_zalloc(sizeof(*listener));
 	listener->fn = fn;
 	listener->owner = owner;
-	e = listener_bind(listener, &address, diag);
-	if (e != OK) {
-		if (listener->fd >= 0)
-			close(listener->fd);
-		mem_free(listener->path);
-		mem_free(listener);
-		return e;
+	listener->fd = fd;
+	if (net_address_is_unix(&address)) {
+		listener->path = mem_strdup(net_address_path(&address));
+		IGNORE_RESULT(chmod(listener->path, LISTEN_MODE));
 	}
+	/* The kernel clamps the size to its limit. */
+	IGNORE_RESULT(setsockopt(fd, SOL_SOCKET, SO_RCVBUF, &size, sizeof(size)));
 	MUST(uv_poll_init(loop, &listener->poll, listener->fd) == 0);
 	listener->poll.data = listener;
 	MUST(uv_poll_start(&listener->poll, UV_READABLE, listener_readable) ==
@@ -147,7 +110,7 @@ datagram_close(struct datagram_listener *listener)
 unsigned
 datagram_port(const struct datagram_listener *listener)
 {
-	return listener->port;
+	return net_socket_port(listener->fd);
 }
 
 void

@@ -19,7 +19,6 @@
 #include <signal.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <sys/un.h>
 #include <unistd.h>
 
 #include "base/limit_events.h"
@@ -560,8 +559,6 @@ net_connect(uv_loop_t *loop, const struct net_address *address,
     void *data, struct net_stream **ret_stream, struct diag *diag)
 {
 	bool is_unix = net_address_is_unix(address);
-	const struct sockaddr_un *un =
-	    (const struct sockaddr_un *)&address->sockaddr;
 	struct net_stream *stream;
 	struct diag cause = { 0 };
 
@@ -573,7 +570,7 @@ net_connect(uv_loop_t *loop, const struct net_address *address,
 	*ret_stream = stream;
 	timer_start(stream, UINT64_MAX);
 	if (is_unix) {
-		uv_pipe_connect(&stream->connect, &stream->h.pipe, un->sun_path,
+		uv_pipe_connect(&stream->connect, &stream->h.pipe, net_address_path(address),
 		    on_connect);
 		return OK;
 	}

@@ -30,7 +30,6 @@ enum {
 	NET_READ_SIZE = 64 << 10, /* bytes per read */
 	NET_FRAME_HEADER = 4,
 	NET_FRAME_LIMIT = 16 << 20, /* upper bound for `frame_max` */
-	NET_BACKLOG = 128,
 };
 
 struct net_stream;

@@ -1,9 +1,7 @@
 /* TCP and Unix socket listeners, which accept framed streams and enforce
  * connection limits. */
-#include <arpa/inet.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <sys/un.h>
 
 #include "net/io/internal.h"
 
@@ -80,22 +78,21 @@ on_connection(uv_stream_t *handle, int status)
 static enum err
 bind_unix(struct net_listener *listener, struct diag *diag)
 {
-	const struct sockaddr_un *un =
-	    (const struct sockaddr_un *)&listener->address.sockaddr;
+	const char *path = net_address_path(&listener->address);
 	mode_t mode = listener->config.unix_mode;
 	enum err e;
 	int status;
 
-	e = net_unix_clear(un->sun_path, SOCK_STREAM, diag);
+	e = net_unix_clear(path, SOCK_STREAM, diag);
 	if (e != OK)
 		return e;
-	status = uv_pipe_bind(&listener->h.pipe, un->sun_path);
+	status = uv_pipe_bind(&listener->h.pipe, path);
 	if (status != 0)
-		return err_set(diag, ERR_IO, "bind %s: %s", un->sun_path,
+		return err_set(diag, ERR_IO, "bind %s: %s", path,
 		    uv_strerror(status));
 	/* No client can connect before listen(), so this is not racy. */
-	if (chmod(un->sun_path, mode == 0 ? 0600 : mode) != 0)
-		return err_errno(diag, un->sun_path);
+	if (chmod(path, mode == 0 ? 0600 : mode) != 0)
+		return err_errno(diag, path);
 	return OK;
 }
 
@@ -174,16 +171,9 @@ net_listen(uv_loop_t *loop, const struct net_address *address,
 unsigned
 net_listener_port(const struct net_listener *listener)
 {
-	struct sockaddr_storage bound;
-	int len = sizeof(bound);
+	uv_os_fd_t fd;
 
-	if (net_address_is_unix(&listener->address) ||
-	    uv_tcp_getsockname(&listener->h.tcp, (struct sockaddr *)&bound,
-		&len) != 0)
-		return 0;
-	return ntohs(bound.ss_family == AF_INET ?
-		((struct sockaddr_in *)&bound)->sin_port :
-		((struct sockaddr_in6 *)&bound)->sin6_port);
+	return uv_fileno(&listener->h.handle, &fd) == 0 ? net_socket_port(fd) : 0;
 }
 
 void
