@@ -11,7 +11,6 @@
 struct scale_run {
 	int64_t until_ns; /* No write starts after this time (clock_boot_ns). */
 	unsigned timeout_ms; /* No write is in progress after this long. */
-	hook_fn *done; /* Takes the target as its owner. It may free the target. */
 };
 
 struct actuator_backend {
@@ -49,7 +48,8 @@ struct actuator_backend {
 	bool (*may_scale)(const struct managed_target *target);
 	/* Returns false if the file in scale-directory is the whole run. Optional. */
 	bool (*has_scaler)(const struct managed_target *target);
-	/* Starts a run. `done` runs in a later loop iteration, and not after an error. */
+	/* Starts a run. Unless that fails, reconciler_on_scaled() must follow in a later loop
+	 * iteration. */
 	enum err (*scale)(struct managed_target *target, const struct scale_run *run,
 	    struct diag *diag);
 };
@@ -79,15 +79,16 @@ struct hook_command {
 	uint64_t desired; /* The count in its input. */
 	bool discard_output;
 	const char *hint; /* Follows the error if it cannot start. May be NULL. */
+	hook_fn *done; /* Takes the target as its owner. It may free the target. */
 };
 
-/* Starts a command with the deadlines and the callback of `run`, as hook_run() does. */
+/* Starts a command with the deadlines of `run`, as hook_run() does. */
 MUST_CHECK enum err hook_backend_run(struct managed_target *target,
     const struct hook_command *command, const struct scale_run *run, struct hook **ret,
     struct diag *diag);
 
 /* Starts a command that prints the counts, unless an observation is in progress or has to wait
- * for its turn. The callback of `run` must call hook_backend_on_observed(). Returns an error,
+ * for its turn. Its callback must call hook_backend_on_observed(). Returns an error,
  * which it has already recorded, if the command cannot start. */
 enum err hook_backend_observe(struct managed_target *target, const struct hook_command *command,
     const struct scale_run *run, struct diag *diag);

@@ -3,10 +3,6 @@
 
 #include "agent/actuator/backend.h"
 
-struct hook_target {
-	hook_fn *on_scaled;
-};
-
 enum err
 hook_backend_run(struct managed_target *target, const struct hook_command *command,
     const struct scale_run *run, struct hook **ret, struct diag *diag)
@@ -21,7 +17,7 @@ hook_backend_run(struct managed_target *target, const struct hook_command *comma
 	e = hook_run(target->actuator->runtime->loop, &(struct hook_config){
 	    .argv = (char *const *)(uintptr_t)command->argv, .input = buf_str(&input),
 	    .until_ns = run->until_ns, .timeout_ms = run->timeout_ms,
-	    .discard_output = command->discard_output, .fn = run->done, .owner = target },
+	    .discard_output = command->discard_output, .fn = command->done, .owner = target },
 	    ret, &cause);
 	buf_fini(&input);
 	arena_free(arena);
@@ -127,9 +123,9 @@ observe(struct managed_target *target)
 	struct diag diag = { 0 };
 
 	hook_backend_observe(target, &(struct hook_command){
-	    .argv = config->observe_command.items, .desired = target->latest.desired },
-	    &(struct scale_run){ .timeout_ms = (unsigned)config->hook_ms,
-		.done = hook_backend_on_observed }, &diag);
+	    .argv = config->observe_command.items, .desired = target->latest.desired,
+	    .done = hook_backend_on_observed },
+	    &(struct scale_run){ .timeout_ms = (unsigned)config->hook_ms }, &diag);
 }
 
 static bool
@@ -141,30 +137,25 @@ has_scaler(const struct managed_target *target)
 static void
 on_scaled(void *owner, const struct hook_result *result)
 {
-	struct managed_target *target = owner;
-	const struct hook_target *state = target->state;
 	struct hook_result mapped = *result;
 
 	if (result->e == ERR_REFUSED && result->status == EX_TEMPFAIL)
 		mapped.e = ERR_BUSY;
-	state->on_scaled(target, &mapped);
+	reconciler_on_scaled(owner, &mapped);
 }
 
 static enum err
 scale(struct managed_target *target, const struct scale_run *run, struct diag *diag)
 {
-	struct hook_target *state = target->state;
 	struct hook *hook; /* Unused, because only its timeout kills a scale run. */
 
-	state->on_scaled = run->done;
 	return hook_backend_run(target, &(struct hook_command){
 	    .argv = target->actuator->runtime->config->scale_command.items,
-	    .desired = target->latest.desired, .discard_output = true },
-	    &(struct scale_run){ run->until_ns, run->timeout_ms, on_scaled }, &hook, diag);
+	    .desired = target->latest.desired, .discard_output = true, .done = on_scaled },
+	    run, &hook, diag);
 }
 
 const struct actuator_backend hook_backend = {
-	.state_size = sizeof(struct hook_target),
 	.is_configured = is_configured,
 	.accepts = accepts,
 	.observe = observe,

@@ -308,6 +308,9 @@ void reconciler_close_target(struct managed_target *target);
 /* Starts a scale run if one is needed and allowed. */
 void reconciler_run(struct managed_target *target);
 
+/* Records the end of a scale run, and reconciles or frees the target `owner`. */
+void reconciler_on_scaled(void *owner, const struct hook_result *result);
+
 /* Starts an observation, and reconciles the target when it ends. */
 void reconciler_observe(struct managed_target *target);
 

@@ -9,7 +9,6 @@ struct kubernetes_target {
 	bool may_wake; /* The row allows scaling up from zero. */
 	uint64_t updated; /* Updated pods at the last observation. */
 	int64_t updated_ns; /* When that count last changed (monotonic). */
-	hook_fn *on_scaled;
 	uint64_t scaled_from; /* The requested count when the write started. */
 };
 
@@ -148,7 +147,7 @@ on_scaled(void *owner, enum err e, const char *error)
 	if (supervisor->on_scaled != NULL && e != ERR_CANCELLED)
 		supervisor->on_scaled(supervisor->arg, str_from_c(target->key),
 		    kube->scaled_from, target->running.desired, e == OK ? NULL : error);
-	kube->on_scaled(target, &(struct hook_result){ .e = e,
+	reconciler_on_scaled(target, &(struct hook_result){ .e = e,
 	    .status = e == OK ? 0 : -1, .errors = str_from_c(error) });
 }
 
@@ -157,7 +156,6 @@ scale(struct managed_target *target, const struct scale_run *run, struct diag *d
 {
 	struct kubernetes_target *kube = target->state;
 
-	kube->on_scaled = run->done;
 	kube->scaled_from = kube->workload->requested;
 	return workloads_scale(get_workloads(target->actuator), str_from_c(target->key),
 	    &(struct workload_write){ .replicas = target->latest.desired,

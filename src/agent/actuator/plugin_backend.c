@@ -41,7 +41,6 @@ struct plugin_target {
 	char *problem; /* From the last observation, or NULL. */
 	int64_t throttled_ns; /* Since when observations are busy (monotonic), or 0. */
 	struct plugin_call *call; /* The scale run. */
-	hook_fn *on_scaled;
 };
 
 static struct str
@@ -381,7 +380,8 @@ on_scaled(void *owner, const struct plugin_response *response)
 	state->call = NULL;
 	if (response->e == ERR_CANCELLED)
 		observe(target); /* The next run needs it. */
-	state->on_scaled(target, &(struct hook_result){ .e = failed ? ERR_DENIED : response->e,
+	reconciler_on_scaled(target, &(struct hook_result){
+	    .e = failed ? ERR_DENIED : response->e,
 	    .status = response->e == OK ? 0 : -1, .errors = str_from_c(response->text) });
 }
 
@@ -406,7 +406,6 @@ scale(struct managed_target *target, const struct scale_run *run, struct diag *d
 	    { NULL, VALUE_UNDEF } });
 
 	UNUSED(diag);
-	state->on_scaled = run->done;
 	state->call = plugin_call(state->batcher->plugin, &(struct plugin_request){
 	    .method = "scale",
 	    .members = value_merge(arena, own, scale_input(target, target->latest.desired, arena)),

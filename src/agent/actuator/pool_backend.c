@@ -80,7 +80,8 @@ restart_count(const struct managed_target *target)
 }
 
 static struct hook_command
-pool_command(const struct managed_target *target, enum backend_action action, const char *argv[4])
+pool_command(const struct managed_target *target, enum backend_action action, hook_fn *done,
+    const char *argv[4])
 {
 	static const char *const names[] = { [BACKEND_OBSERVE] = "observe",
 		[BACKEND_SCALE] = "scale", [BACKEND_RESTART] = "restart" };
@@ -89,7 +90,7 @@ pool_command(const struct managed_target *target, enum backend_action action, co
 	argv[1] = names[action];
 	argv[2] = find_pool(target)->json;
 	argv[3] = NULL;
-	return (struct hook_command){ .argv = argv, .hint = start_hint(argv[0]),
+	return (struct hook_command){ .argv = argv, .hint = start_hint(argv[0]), .done = done,
 		.desired = action == BACKEND_RESTART ? restart_count(target) :
 		    target->latest.desired };
 }
@@ -140,9 +141,8 @@ observe(struct managed_target *target)
 {
 	enum backend_action action = reconciler_allowed_action(target);
 	const char *argv[4];
-	struct hook_command command = pool_command(target, action, argv);
-	struct scale_run run = { 0, (unsigned)target->actuator->runtime->config->hook_ms,
-		on_observed };
+	struct hook_command command = pool_command(target, action, on_observed, argv);
+	struct scale_run run = { 0, (unsigned)target->actuator->runtime->config->hook_ms };
 	struct diag diag = { 0 };
 
 	if (action == BACKEND_SCALE) {
@@ -163,7 +163,8 @@ static enum err
 scale(struct managed_target *target, const struct scale_run *run, struct diag *diag)
 {
 	const char *argv[4];
-	struct hook_command command = pool_command(target, BACKEND_SCALE, argv);
+	struct hook_command command = pool_command(target, BACKEND_SCALE, reconciler_on_scaled,
+	    argv);
 	struct hook *hook; /* Unused, because only its timeout kills a scale run. */
 	enum err e = hook_backend_run(target, &command, run, &hook, diag);
 

@@ -159,8 +159,8 @@ mark_applied(struct managed_target *target, bool converged)
 	journal_save(target);
 }
 
-static void
-on_scale_done(void *owner, const struct hook_result *result)
+void
+reconciler_on_scaled(void *owner, const struct hook_result *result)
 {
 	char text[HOOK_TEXT_MAX];
 	struct managed_target *target = owner;
@@ -316,8 +316,7 @@ has_desired_count(const struct managed_target *target)
 static void
 start_step(struct managed_target *target, file_written_fn *on_written)
 {
-	struct scale_run run = { target->lease_until_ns, reconciler_timeout_ms(target),
-		on_scale_done };
+	struct scale_run run = { target->lease_until_ns, reconciler_timeout_ms(target) };
 	struct diag diag = { 0 };
 	enum err e;
 
@@ -347,7 +346,7 @@ on_file_written(void *owner, const struct diag *error)
 	mem_free(target->file_path);
 	target->file_path = NULL;
 	if (is_complete || is_canceled) {
-		on_scale_done(target, &(struct hook_result){ .errors = STR(""),
+		reconciler_on_scaled(target, &(struct hook_result){ .errors = STR(""),
 		    .e = is_complete ? OK : ERR_CANCELLED });
 		return;
 	}
