@@ -99,8 +99,6 @@ src_agent_libagent_la_SOURCES = \
 	src/agent/plugin/plugin.h \
 	src/agent/plugin/process.c \
 	src/agent/plugin/process.h \
-	src/agent/plugin/protocol.c \
-	src/agent/plugin/protocol.h \
 	src/agent/pod_metrics/internal.h \
 	src/agent/pod_metrics/metrics_api.c \
 	src/agent/pod_metrics/plugin_source.c \

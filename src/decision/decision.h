@@ -183,7 +183,6 @@ MUST_CHECK enum err setting_layer_from_spec(enum row_object kind,
 /* Scaling */
 
 enum {
-	SCALE_REPLICAS_MAX = 100000,
 	SCALE_SLOTS_MAX = 32, /* Stored recommendations or scaling events. */
 	SCALE_SLOTS_PER_WINDOW = 30, /* A slot spans window / this. */
 	SCALE_HISTORY_MAX = 5, /* Past decisions that the policy sees. */

@@ -4,7 +4,7 @@
 
 #include "agent/actuator/actuator.h"
 #include "agent/actuator/exec_hook.h"
-#include "agent/plugin/protocol.h"
+#include "api/wire/plugin_protocol.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -26,7 +26,7 @@ check_result(struct arena *arena, struct plugin_response result)
 		return;
 	check_text(plugin_text(arena, result.body, "problem"), true);
 	if (hook_read_counts(result.body, &counts, NULL) == OK &&
-	    counts.replicas > ACTUATOR_REPLICAS_MAX)
+	    counts.replicas > SCALE_REPLICAS_MAX)
 		abort();
 }
 

@@ -240,8 +240,8 @@ def test_init_finds_a_script_by_its_relative_path(project, monkeypatch):
 
 
 @pytest.mark.parametrize("response, error", [
-    ('{"error": "no credentials"}\n', "no credentials"), ("", "exited"), ("[]\n", "no list"),
-    ("x" * (2 << 20), "exceeds")])
+    ('{"id": 2, "error": "no credentials"}\n', "no credentials"), ("", "exited"),
+    ('{"id": 2}\n', "no list"), ("[]\n", "not a JSON object"), ("x" * (2 << 20), "exceeds")])
 def test_init_writes_nothing_if_a_plugin_fails(project, response, error):
     result = run_regent("init", str(project), "--plugin", plugin(project.parent, "x", response))
     assert result.code != OK and error in result.err and not project.exists()

@@ -43,7 +43,6 @@
 #include "agent/state/agent_state.h"
 
 enum {
-	ACTUATOR_REPLICAS_MAX = 100000, /* Largest plausible observed count. */
 	ACTUATOR_RUNS_MAX = 64, /* Concurrent scale runs, and concurrent observations. */
 };
 

@@ -278,12 +278,12 @@ hook_read_counts(struct value v, struct wire_counted *ret, struct diag *diag)
 	if (e != OK)
 		return e;
 	wire_counted_read(v, &counts);
-	if (counts.replicas > ACTUATOR_REPLICAS_MAX || (counts.ready !=
-	    ACTUATOR_READY_UNKNOWN && counts.ready > ACTUATOR_REPLICAS_MAX) ||
+	if (counts.replicas > SCALE_REPLICAS_MAX || (counts.ready !=
+	    ACTUATOR_READY_UNKNOWN && counts.ready > SCALE_REPLICAS_MAX) ||
 	    (counts.requested != ACTUATOR_READY_UNKNOWN &&
-	    counts.requested > ACTUATOR_REPLICAS_MAX))
+	    counts.requested > SCALE_REPLICAS_MAX))
 		return err_set(diag, ERR_INVAL, "a replica count exceeds %d",
-		    ACTUATOR_REPLICAS_MAX);
+		    SCALE_REPLICAS_MAX);
 	*ret = counts;
 	return OK;
 }

@@ -38,7 +38,7 @@ const char *hook_result_text(const struct hook_result *result,
     char text[HOOK_TEXT_MAX]);
 /* Parses an observer's output, {"replicas": N} with optional "requested" and
  * "ready". Fails for invalid JSON, wrong types, or a count above
- * ACTUATOR_REPLICAS_MAX. */
+ * SCALE_REPLICAS_MAX. */
 MUST_CHECK enum err hook_parse_counts(struct arena *arena, struct str output,
     struct wire_counted *ret, struct diag *diag);
 /* Does the same for parsed output. */

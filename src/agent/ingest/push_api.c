@@ -471,18 +471,18 @@ parse_signals(struct arena *arena, struct str body, struct gauges *ret,
 	g.replicas = g.has_replicas ? decoded.replicas : 0;
 	g.requested = decoded.requested;
 	g.ready = decoded.ready;
-	if (g.replicas > ACTUATOR_REPLICAS_MAX)
+	if (g.replicas > SCALE_REPLICAS_MAX)
 		return err_set(diag, ERR_INVAL,
 		    "field \"replicas\" must be from 0 to %d",
-		    ACTUATOR_REPLICAS_MAX);
+		    SCALE_REPLICAS_MAX);
 	if (g.ready != ACTUATOR_READY_UNKNOWN && (!g.has_replicas ||
 	    g.ready > g.replicas))
 		return err_set(diag, ERR_INVAL, "field \"ready\" requires "
 		    "\"replicas\" and must not exceed it");
 	if (g.requested != ACTUATOR_READY_UNKNOWN && (!g.has_replicas ||
-	    g.requested > ACTUATOR_REPLICAS_MAX))
+	    g.requested > SCALE_REPLICAS_MAX))
 		return err_set(diag, ERR_INVAL, "field \"requested\" requires "
-		    "\"replicas\" and must be from 0 to %d", ACTUATOR_REPLICAS_MAX);
+		    "\"replicas\" and must be from 0 to %d", SCALE_REPLICAS_MAX);
 	if (g.cpu < 0 && g.memory < 0 && g.in_flight < 0 && !g.has_replicas && g.n_named == 0)
 		return err_set(diag, ERR_INVAL, "one of \"cpu\", \"memory\", "
 		    "\"in_flight\", \"replicas\" and \"gauges\" is required");

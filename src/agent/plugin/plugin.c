@@ -10,7 +10,6 @@
 
 #include "agent/config/plugins.h"
 #include "agent/plugin/process.h"
-#include "agent/plugin/protocol.h"
 #include "api/wire/wire.h"
 #include "base/backoff.h"
 #include "base/scoped_name.h"
@@ -41,8 +40,7 @@ struct plugin {
 	struct plugin_process *process; /* NULL while it is not running. */
 	struct plugin_call *hello; /* NULL unless it is starting. */
 	struct arena *methods_arena;
-	struct value methods;
-	uint64_t interval_ms;
+	struct plugin_hello offered; /* Its last answer to hello. */
 
 	unsigned failures; /* Since the last response other than to hello. */
 	int64_t restart_ns; /* Monotonic. Until then, calls fail with `error`. */
@@ -226,8 +224,8 @@ on_hello(void *owner, const struct plugin_response *response)
 	}
 	arena_free(plugin->methods_arena);
 	plugin->methods_arena = arena_new();
-	plugin->methods = value_copy(plugin->methods_arena, hello.methods);
-	plugin->interval_ms = hello.interval_ms;
+	hello.methods = value_copy(plugin->methods_arena, hello.methods);
+	plugin->offered = hello;
 	log_debug("started plugin: plugin=%s", plugin->name);
 	net_timer_start(plugin->dispatcher, 0, 0);
 }
@@ -249,15 +247,6 @@ start(struct plugin *plugin)
 	send_call(plugin->hello);
 }
 
-static bool
-has_method(const struct plugin *plugin, const char *method)
-{
-	for (uint32_t i = 0; i < plugin->methods.len; i++)
-		if (value_eq(plugin->methods.items[i], value_string_c(method)))
-			return true;
-	return false;
-}
-
 /* Sends or fails the calls that wait, or starts the program for them. */
 static void
 dispatch(void *data)
@@ -276,7 +265,7 @@ dispatch(void *data)
 			start(plugin);
 		else if (plugin->process == NULL)
 			fail_call(call, ERR_IO, plugin->error);
-		else if (!has_method(plugin, call->request.method))
+		else if (!plugin_hello_has_method(&plugin->offered, call->request.method))
 			fail_call(call, ERR_REFUSED, arena_printf(call->arena,
 			    "the plugin has no method %s", call->request.method));
 		else
@@ -404,7 +393,7 @@ plugins_find(const struct plugins *plugins, struct str name, struct str key,
 uint64_t
 plugin_interval_ms(const struct plugin *plugin)
 {
-	return plugin->interval_ms;
+	return plugin->offered.interval_ms;
 }
 
 static enum err

@@ -6,30 +6,13 @@
 
 #include "agent/runtime/runtime.h"
 #include "api/row/row.h"
-
-enum {
-	PLUGIN_BATCH_MAX = 500, /* Resources or queries in one request. */
-	PLUGIN_TEXT_MAX = 1000, /* Bytes kept of a reason, an error or a log line. */
-};
+#include "api/wire/plugin_protocol.h"
 
 struct plugins; /* All plugins of an agent. */
 struct plugin; /* Valid until plugins_close(), even if a reload removes it. */
 struct plugin_call; /* A request that awaits its response. */
 
-/* A response, or an item of its `results`. It is valid during the callback. */
-struct plugin_response {
-	/* OK, or one of:
-	 * - ERR_BUSY: nothing was changed, and a later request may succeed;
-	 * - ERR_REFUSED: the plugin answered with an error, or lacks the method;
-	 * - ERR_TIMEOUT: it did not answer in time, and was killed;
-	 * - ERR_IO: it is not running, has exited, or broke the protocol;
-	 * - ERR_CANCELLED: `until_ns` had passed, so the request was not sent. */
-	enum err e;
-	const char *text; /* Why, as bounded and valid UTF-8; "" for OK. */
-	struct value body; /* The object; undefined unless `e` is OK. */
-};
-
-/* Receives a response. It may start and cancel calls. */
+/* Receives a response, which is valid during the call. It may start and cancel calls. */
 typedef void plugin_fn(void *owner, const struct plugin_response *response);
 
 struct plugin_request {
@@ -71,12 +54,3 @@ struct plugin_call *plugin_call(struct plugin *plugin, const struct plugin_reque
 
 /* Drops the callback. A request that was already sent still runs. Accepts NULL. */
 void plugin_cancel(struct plugin_call *call);
-
-/* Returns item `index` of the `results` of a batch with `n` items. An error of the whole
- * response, such as a wrong number of results, becomes that of each item. The result borrows
- * from `arena` and `response`. */
-struct plugin_response plugin_result(struct arena *arena, const struct plugin_response *response,
-    size_t index, size_t n);
-
-/* Returns a copy of a text member of a result, as bounded and valid UTF-8, or "". */
-const char *plugin_text(struct arena *arena, struct value object, const char *name);

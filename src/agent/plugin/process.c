@@ -4,7 +4,7 @@
 
 #include <signal.h>
 
-#include "agent/plugin/protocol.h"
+#include "api/wire/plugin_protocol.h"
 
 enum {
 	CHUNK = 16 << 10,

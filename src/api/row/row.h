@@ -30,6 +30,8 @@
 
 #include "value/value.h"
 
+enum { SCALE_REPLICAS_MAX = 100000 }; /* the largest count in a spec, decision or observation */
+
 /* Enumerations */
 
 /* Each list calls X(ident, text) for the values of one enum, in order. */

@@ -4,6 +4,8 @@
 #include <limits.h>
 #include <unistd.h>
 
+#include "api/row/row.h"
+#include "api/wire/plugin_protocol.h"
 #include "api/wire/wire.h"
 #include "base/clock.h"
 #include "base/control_chars.h"
@@ -11,12 +13,8 @@
 #include "cli/client/connection.h"
 
 enum {
-	PROTOCOL_VERSION = 1,
-	RESPONSE_BYTES_MAX = 1 << 20, /* the protocol's limit for a line */
-	RESPONSE_DEPTH_MAX = 16, /* a metric's `plugin` map is at depth 6 */
 	RESPONSE_TIMEOUT_S = 120, /* listing a large account takes many throttled calls */
 	COMMAND_WORDS_MAX = 64,
-	REPLICAS_MAX = 100000, /* the largest valid `max` */
 };
 
 /* Returns `text` on one line, without characters that could control a terminal. */
@@ -67,7 +65,7 @@ add_metrics(struct arena *arena, const char *plugin, struct value metrics, struc
 static unsigned
 count_or(struct value result, const char *name, unsigned fallback)
 {
-	return (unsigned)MIN(wire_u64_or(result, name, fallback), (uint64_t)REPLICAS_MAX);
+	return (unsigned)MIN(wire_u64_or(result, name, fallback), (uint64_t)SCALE_REPLICAS_MAX);
 }
 
 static struct plugin_proposal
@@ -104,18 +102,15 @@ propose(const struct plugin_proposals *found, const char *plugin, struct value r
 static enum err
 parse_response(struct arena *arena, struct str line, struct value *ret, struct diag *diag)
 {
-	static const struct json_limits limits = { .bytes = RESPONSE_BYTES_MAX,
-		.depth = RESPONSE_DEPTH_MAX };
-	struct value response;
-	struct str refusal;
-	enum err e = value_from_json(arena, line, &limits, &response, diag);
+	struct plugin_response response;
+	struct diag cause = { 0 };
+	uint64_t id;
 
-	if (e != OK)
-		return e;
-	refusal = wire_str_or(response, "error", wire_str_or(response, "busy", STR("")));
-	if (refusal.len != 0)
-		return err_set(diag, ERR_IO, "%s", printable(arena, refusal));
-	*ret = response;
+	if (plugin_parse_response(arena, line, &id, &response, &cause) != OK)
+		return err_set(diag, cause.code, "it %s", printable(arena, str_from_c(cause.text)));
+	if (response.e != OK)
+		return err_set(diag, ERR_IO, "%s", printable(arena, str_from_c(response.text)));
+	*ret = response.body;
 	return OK;
 }
 
@@ -167,9 +162,9 @@ call(struct admin_conn *conn, const char *request, struct buf *line, struct diag
 
 	line->len = 0;
 	while (e == OK && (line->len == 0 || memchr(line->data, '\n', line->len) == NULL)) {
-		if (line->len > RESPONSE_BYTES_MAX)
+		if (line->len > PLUGIN_LINE_MAX)
 			return err_set(diag, ERR_LIMIT, "its response exceeds %d bytes",
-			    RESPONSE_BYTES_MAX);
+			    PLUGIN_LINE_MAX);
 		e = admin_conn_read(conn, deadline, line, diag);
 	}
 	if (e == ERR_TIMEOUT)
@@ -180,19 +175,17 @@ call(struct admin_conn *conn, const char *request, struct buf *line, struct diag
 static enum err
 check_hello(struct arena *arena, struct str line, struct diag *diag)
 {
-	struct value hello = VALUE_UNDEF, methods;
-	enum err e = parse_response(arena, line, &hello, diag);
+	struct value body = VALUE_UNDEF;
+	struct plugin_hello hello;
+	struct diag cause = { 0 };
+	enum err e = parse_response(arena, line, &body, diag);
 
 	if (e != OK)
 		return e;
-	if (wire_u64_or(hello, "version", 0) != PROTOCOL_VERSION)
-		return err_set(diag, ERR_INVAL, "it does not use version %d of the protocol",
-		    PROTOCOL_VERSION);
-	methods = wire_get(hello, "methods");
-	for (uint32_t i = 0; methods.tag == VALUE_ARRAY && i < methods.len; i++)
-		if (value_eq(methods.items[i], value_string_c("discover")))
-			return OK;
-	return err_set(diag, ERR_INVAL, "it has no method discover, so add its targets by hand");
+	if (plugin_parse_hello(body, &hello, &cause) != OK)
+		return err_set(diag, cause.code, "it %s", cause.text);
+	return plugin_hello_has_method(&hello, "discover") ? OK :
+	    err_set(diag, ERR_INVAL, "it has no method discover, so add its targets by hand");
 }
 
 static enum err
@@ -206,7 +199,7 @@ run_plugin(struct plugin_proposals *found, const char *name, const char *const a
 	if (e != OK)
 		return e;
 	e = call(&conn, arena_printf(found->arena,
-	    "{\"id\":1,\"method\":\"hello\",\"version\":%d}\n", PROTOCOL_VERSION), &line, diag);
+	    "{\"id\":1,\"method\":\"hello\",\"version\":%d}\n", PLUGIN_PROTOCOL), &line, diag);
 	if (e == OK)
 		e = check_hello(found->arena, buf_str(&line), diag);
 	if (e == OK)

@@ -1,5 +1,5 @@
 /* The parser of the plugin protocol (src/docs/reference/plugin.md). */
-#include "agent/plugin/protocol.h"
+#include "api/wire/plugin_protocol.h"
 
 #include "api/wire/wire.h"
 
@@ -67,7 +67,7 @@ plugin_parse_hello(struct value body, struct plugin_hello *ret, struct diag *dia
 
 	if (wire_u64_or(body, "version", 0) != PLUGIN_PROTOCOL)
 		return err_set(diag, ERR_VERSION, "does not speak version %d of the protocol: "
-		    "install the release that matches this agent", PLUGIN_PROTOCOL);
+		    "install the release that matches Regent's", PLUGIN_PROTOCOL);
 	if (methods.tag != VALUE_ARRAY)
 		return err_set(diag, ERR_INVAL, "answered hello without a list of methods");
 	if (!(interval_s >= 0 && interval_s <= PLUGIN_INTERVAL_MAX_S))
@@ -75,6 +75,15 @@ plugin_parse_hello(struct value body, struct plugin_hello *ret, struct diag *dia
 		    "from 0 to %d", PLUGIN_INTERVAL_MAX_S);
 	*ret = (struct plugin_hello){ methods, (uint64_t)(interval_s * 1000) };
 	return OK;
+}
+
+bool
+plugin_hello_has_method(const struct plugin_hello *hello, const char *method)
+{
+	for (uint32_t i = 0; i < hello->methods.len; i++)
+		if (value_eq(hello->methods.items[i], value_string_c(method)))
+			return true;
+	return false;
 }
 
 struct plugin_response

@@ -1,0 +1,52 @@
+/* Parses the responses of plugins, for the agent and `regent init`. The functions do no I/O and
+ * keep no state. */
+#pragma once
+
+#include "value/value.h"
+
+enum {
+	PLUGIN_PROTOCOL = 1,
+	PLUGIN_LINE_MAX = 1 << 20, /* Bytes, in either direction. */
+	PLUGIN_INTERVAL_MAX_S = 15, /* A longer one would skip default scaling ticks. */
+	PLUGIN_BATCH_MAX = 500, /* Resources or queries in one request. */
+	PLUGIN_TEXT_MAX = 1000, /* Bytes kept of a reason, an error or a log line. */
+};
+
+/* A response, or an item of its `results`. */
+struct plugin_response {
+	/* OK, or one of:
+	 * - ERR_BUSY: nothing was changed, and a later request may succeed;
+	 * - ERR_REFUSED: the plugin answered with an error, or lacks the method;
+	 * - ERR_TIMEOUT: it did not answer in time, and was killed;
+	 * - ERR_IO: it is not running, has exited, or broke the protocol;
+	 * - ERR_CANCELLED: `until_ns` had passed, so the request was not sent. */
+	enum err e;
+	const char *text; /* Why, as bounded and valid UTF-8; "" for OK. */
+	struct value body; /* The object; undefined unless `e` is OK. */
+};
+
+struct plugin_hello {
+	struct value methods; /* A list. */
+	uint64_t interval_ms;
+};
+
+/* Parses a line into `arena`. Returns ERR_INVAL unless it is an object with an `id`. */
+MUST_CHECK enum err plugin_parse_response(struct arena *arena, struct str line, uint64_t *ret_id,
+    struct plugin_response *ret, struct diag *diag);
+
+/* Parses the response to hello, from which the result borrows. Returns ERR_VERSION for another
+ * version of the protocol, and ERR_INVAL if it is malformed. */
+MUST_CHECK enum err plugin_parse_hello(struct value body, struct plugin_hello *ret,
+    struct diag *diag);
+
+/* Returns true if the plugin has named `method`. */
+bool plugin_hello_has_method(const struct plugin_hello *hello, const char *method);
+
+/* Returns item `index` of the `results` of a batch with `n` items. An error of the whole
+ * response, such as a wrong number of results, becomes that of each item. The result borrows
+ * from `arena` and `response`. */
+struct plugin_response plugin_result(struct arena *arena, const struct plugin_response *response,
+    size_t index, size_t n);
+
+/* Returns a copy of a text member of a result, as bounded and valid UTF-8, or "". */
+const char *plugin_text(struct arena *arena, struct value object, const char *name);
