@@ -4,7 +4,10 @@ import sys
 
 import pytest
 from fleet import write
-from plugin_helpers import conformance, guide
+from plugin_helpers import PACKAGE, conformance, guide
+
+sys.path.insert(0, PACKAGE)
+from regent_plugins.protocol import Failure, check_token  # noqa: E402
 
 EXAMPLE = re.search(r"```python\n(.*?)```", guide("plugins"), re.S)[1]
 WRITE = 'open(os.path.join(FOLDER, request["resource"]), "w").write(str(request["desired"]))'
@@ -29,6 +32,13 @@ def test_example_of_the_guide_conforms_and_keeps_its_size(tmp_path):
     assert status == 0 and "scaling is observed and idempotent" in lines["ok"], lines
     assert any("ignores fencing tokens" in line for line in lines["skip"])
     assert (tmp_path / "counts/web").read_text() == "3"
+
+
+def test_only_a_higher_fencing_token_refuses_a_request():
+    for stored in ("7", 6, "", None, "8x"):
+        check_token({"token": 7}, stored, "reset it")
+    with pytest.raises(Failure, match="7 is below 10.*reset it"):
+        check_token({"token": 7}, "10", "reset it")
 
 
 def test_no_scale_request_is_sent_unless_allowed(tmp_path):

@@ -13,7 +13,7 @@ import time
 import docker
 import requests
 
-from .protocol import Busy, Failure, check_deadline, describe, serve
+from .protocol import Busy, Failure, check_deadline, check_token, check_unchanged, describe, serve
 
 API_TIMEOUT_S = 20  # Less than the 30 s for which an agent waits by default.
 COMPOSE_TIMEOUT_S = 120  # Only for a hung command: the agent reports a slow one earlier.
@@ -49,11 +49,6 @@ def send(api, method, path, **arguments):
     except requests.HTTPError as error:
         docker.errors.create_api_error_from_http_exception(error)
     return response
-
-
-def check_unchanged(request, count):
-    if count != request.get("requested", count):
-        raise Busy(f"the count has just been changed to {count}")
 
 
 class Swarm:
@@ -122,9 +117,8 @@ class Swarm:
                        "so that docker service rollback can still undo the update")
         labels = spec["Labels"] = spec.get("Labels") or {}
         token, _, target = labels.get(TOKEN_LABEL, "").partition(" ")
-        if target == request["target"] and request["token"] < int(token):
-            raise Failure(f"fencing token {request['token']} is older than {token} in the "
-                          f"service's label {TOKEN_LABEL}")
+        if target == request["target"]:
+            check_token(request, token, f"remove the service's label {TOKEN_LABEL}")
         labels[TOKEN_LABEL] = f"{request['token']} {request['target']}"
         spec["Mode"]["Replicated"]["Replicas"] = request["desired"]
         check_deadline(request)

@@ -8,7 +8,7 @@ from urllib.parse import quote
 import nomad
 from nomad.api.exceptions import BaseNomadException
 
-from .protocol import Busy, Failure, check_deadline, describe, serve
+from .protocol import Busy, Failure, check_deadline, check_token, check_unchanged, describe, serve
 
 ENDED = ("successful", "failed", "cancelled")  # Any other deployment blocks scaling.
 # Nomad reports these transient states only in the text of a response.
@@ -246,15 +246,13 @@ class Plugin:
                     results[resource] = describe(error)
         return [results[resource] for resource in resources]
 
-    def check_token(self, request, namespace, job, group):
+    def check_events(self, request, namespace, job, group):
         """Refuses a fencing token below that of the target's latest scaling event."""
         events = call(self.client.job, namespace, job, "scale")["TaskGroups"][group]["Events"]
         for event in events or ():  # The newest is first.
             meta = event.get("Meta") or {}
             if meta.get("regent_target") == request["target"]:
-                if request["token"] < int(meta["regent_token"]):
-                    raise Failure(f"fencing token {request['token']} is older than "
-                                  f"{meta['regent_token']}: see regent help nomad")
+                check_token(request, meta.get("regent_token"), "see regent help nomad")
                 return
 
     def plan(self, job, name, count):
@@ -299,8 +297,7 @@ class Plugin:
         count, repairs = group["Count"], job.failed_scaling(group_name)
         if count == desired and not repairs:
             return
-        if count != request.get("requested", count):
-            raise Busy(f"the count has just been changed to {count}")
+        check_unchanged(request, count)
         if autoscaler(group):
             raise Failure(f"the group is scaled by {autoscaler(group)['autoscaler']}")
         if job.is_deploying():
@@ -313,7 +310,7 @@ class Plugin:
                        "run nomad job revert")
         allowed, why = self.allowed_count(job, group_name, desired)
         if allowed != count or repairs:
-            self.check_token(request, namespace, name, group_name)
+            self.check_events(request, namespace, name, group_name)
             check_deadline(request)
             call(self.client.job, namespace, name, "scale", body={
                 "Target": {"Group": group_name}, "Count": allowed,

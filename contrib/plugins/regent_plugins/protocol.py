@@ -34,6 +34,24 @@ def check_deadline(request):
         raise Busy("the request expired before it could be sent")
 
 
+def check_unchanged(request, count):
+    """Raises Busy if the platform's `count` is not the one that the agent has observed."""
+    if count != request.get("requested", count):
+        raise Busy(f"someone else has changed the count from {request['requested']} to {count}")
+
+
+def check_token(request, stored, remedy):
+    """Raises Failure if `stored`, the fencing token on the platform, is above the request's.
+
+    Tokens are ordered only within one target, so do not pass that of another. A value that is
+    not a number is ignored, or an edit by hand would stop all scaling. `remedy` says how to
+    reset the token.
+    """
+    if str(stored).isdecimal() and int(stored) > request["token"]:
+        raise Failure(f"another agent has taken over: fencing token {request['token']} is below "
+                      f"{stored}; if the cluster was replaced, {remedy}")
+
+
 def serve(plugin):
     """Answers requests with the methods of `plugin`, and ends the process with its input.
 

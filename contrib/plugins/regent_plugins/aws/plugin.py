@@ -4,7 +4,8 @@ import math
 import sys
 import time
 
-from ..protocol import TEXT_MAX, Busy, Failure, check_deadline, describe
+from ..protocol import (TEXT_MAX, Busy, Failure, check_deadline, check_token, check_unchanged,
+                        describe)
 from .api import Api, attempt, attempt_all
 from .groups import Groups
 from .metrics import Metrics
@@ -179,14 +180,12 @@ def token_value(request, token):
     return f"{token}@{request['target']}"[:TAG_VALUE_MAX]
 
 
-def check_token(request, workload):
-    """Tokens are ordered only within one target, so that of a former target does not count."""
+def check_tag(request, workload):
+    """Refuses a fencing token below the one in the tag, unless that is a former target's."""
     stored = workload.tags.get(TOKEN_TAG, "")
     token = stored.partition("@")[0]
-    if token.isdecimal() and stored == token_value(request, token) and \
-            int(token) > request["token"]:
-        raise Failure(f"another agent has taken over: fencing token {request['token']} is below "
-                      f"{token}; if the cluster was replaced, remove the tag {TOKEN_TAG}")
+    if stored == token_value(request, token):
+        check_token(request, token, f"remove the tag {TOKEN_TAG}")
 
 
 def store_token(request, kind, workload):
@@ -203,13 +202,12 @@ def store_token(request, kind, workload):
 def choose_size(request, workload):
     """Returns the count to request from AWS. Raises Busy or Failure if none may be."""
     desired, current = request["desired"], workload.requested
-    check_token(request, workload)
+    check_tag(request, workload)
     if desired == current:
         return current
     if workload.autoscaler:
         raise Busy(f"{workload.autoscaler} controls the size")
-    if request.get("requested", current) != current:
-        raise Busy(f"someone else has changed the size from {request['requested']} to {current}")
+    check_unchanged(request, current)
     if desired > current:
         if workload.no_scale_out:
             raise Failure(workload.no_scale_out)
