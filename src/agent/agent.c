@@ -12,7 +12,7 @@
 #include "agent/kubernetes/kubernetes.h"
 #include "agent/operator/operator.h"
 #include "agent/plugin/plugin.h"
-#include "agent/pod_metrics/pod_metrics.h"
+#include "agent/polled_metrics/polled_metrics.h"
 #include "agent/preflight.h"
 #include "agent/server/listeners.h"
 #include "agent/sync/sync.h"
@@ -38,7 +38,7 @@ struct agent {
 	struct breakers *breakers;
 	struct agent_kubernetes *kubernetes; /* NULL without Kubernetes. */
 	struct plugins *plugins;
-	struct pod_metrics *pod_metrics;
+	struct polled_metrics *polled_metrics;
 	struct actuator *actuator;
 	struct agent_ingest *ingest;
 	struct agent_api *api;
@@ -121,6 +121,7 @@ on_state_changed(void *data)
 	struct agent *agent = data;
 
 	refresh_targets(agent);
+	polled_metrics_refresh(agent->polled_metrics);
 	local_trip_refresh(agent->breakers, clock_wall_ns());
 	publish_circuits(agent);
 	bundle_cache_refresh(agent_state_bundles(agent->state));
@@ -141,7 +142,8 @@ on_poll(void *data)
 	envoy_poll(agent->envoy);
 	breakers_flush(agent->breakers);
 	agent_sync_report(agent->sync, false);
-	agent_sync_report_samples(agent->sync, pod_metrics_collect(agent->pod_metrics, arena));
+	agent_sync_report_samples(agent->sync,
+	    polled_metrics_collect(agent->polled_metrics, arena));
 	arena_free(arena);
 	local_breaker_tick(agent->breakers, clock_wall_ns());
 	agent_state_checkpoint(agent->state);
@@ -239,7 +241,7 @@ agent_open(struct agent *agent, const struct agent_config *config,
 	if (e != OK)
 		return e;
 	agent->plugins = plugins_open(runtime);
-	agent->pod_metrics = pod_metrics_new(runtime, agent->state, agent->kubernetes,
+	agent->polled_metrics = polled_metrics_new(runtime, agent->state, agent->kubernetes,
 	    agent->plugins);
 	agent->actuator = actuator_open(runtime, agent->state, agent->kubernetes, agent->plugins);
 	e = agent_ingest_open(runtime, agent->state, agent->breakers,
@@ -254,7 +256,7 @@ agent_open(struct agent *agent, const struct agent_config *config,
 	agent->sync = agent_sync_open(runtime, agent->state, agent->breakers,
 	    agent->actuator, on_state_changed, agent);
 	agent->operator = operator_new(runtime, agent->state, agent->kubernetes,
-	    agent->pod_metrics, agent->actuator, agent->sync);
+	    agent->polled_metrics, agent->actuator, agent->sync);
 	e = agent_listeners_open(runtime, agent->state, agent->breakers,
 	    agent->ingest, agent->api, agent->envoy, agent->sync,
 	    &agent->listeners, diag);
@@ -284,7 +286,7 @@ agent_close(struct agent *agent)
 	agent_api_close(agent->api);
 	agent_ingest_close(agent->ingest);
 	actuator_close(agent->actuator);
-	pod_metrics_free(agent->pod_metrics);
+	polled_metrics_free(agent->polled_metrics);
 	plugins_close(agent->plugins);
 	agent_kubernetes_close(agent->kubernetes);
 	breakers_close(agent->breakers);

@@ -99,16 +99,16 @@ src_agent_libagent_la_SOURCES = \
 	src/agent/plugin/plugin.h \
 	src/agent/plugin/process.c \
 	src/agent/plugin/process.h \
-	src/agent/pod_metrics/internal.h \
-	src/agent/pod_metrics/metrics_api.c \
-	src/agent/pod_metrics/plugin_source.c \
-	src/agent/pod_metrics/pod_metrics.c \
-	src/agent/pod_metrics/pod_metrics.h \
-	src/agent/pod_metrics/pod_sample.c \
-	src/agent/pod_metrics/pod_sample.h \
-	src/agent/pod_metrics/pod_scraper.c \
-	src/agent/pod_metrics/series_totals.c \
-	src/agent/pod_metrics/series_totals.h \
+	src/agent/polled_metrics/internal.h \
+	src/agent/polled_metrics/metrics_api.c \
+	src/agent/polled_metrics/plugin_source.c \
+	src/agent/polled_metrics/polled_metrics.c \
+	src/agent/polled_metrics/polled_metrics.h \
+	src/agent/polled_metrics/pod_sample.c \
+	src/agent/polled_metrics/pod_sample.h \
+	src/agent/polled_metrics/pod_scraper.c \
+	src/agent/polled_metrics/series_totals.c \
+	src/agent/polled_metrics/series_totals.h \
 	src/agent/runtime/file_writer.c \
 	src/agent/runtime/file_writer.h \
 	src/agent/runtime/runtime.c \

@@ -3,8 +3,8 @@
 #include <stdlib.h>
 
 #include "agent/kubernetes/objects.h"
-#include "agent/pod_metrics/pod_sample.h"
-#include "agent/pod_metrics/series_totals.h"
+#include "agent/polled_metrics/pod_sample.h"
+#include "agent/polled_metrics/series_totals.h"
 #include "kubernetes/resources/quantity.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

@@ -53,7 +53,7 @@ FOLDER_ORDER = {
     "libregent": "circuit .",
     "controller": "config runtime replica rpc windows agents bundles rollout "
                   "evaluator health notify handlers dashboard server .",
-    "agent": "config runtime state breaker kubernetes plugin pod_metrics actuator ingest api "
+    "agent": "config runtime state breaker kubernetes plugin polled_metrics actuator ingest api "
              "envoy sync operator server .",
     "cli": "core manual client explain setup rego backtest report rollout admin notify "
            "kubernetes integrate doctor demo tui .",

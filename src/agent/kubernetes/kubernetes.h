@@ -1,5 +1,5 @@
 /* The agent's connection to Kubernetes. It owns the one API client, API discovery and
- * the caches, which the actuator, the pod metrics and the operator share. Call all
+ * the caches, which the actuator, the polled metrics and the operator share. Call all
  * functions on the event loop thread. */
 #pragma once
 

@@ -112,7 +112,7 @@ struct kube_operator {
 	struct connectivity *connectivity;
 	struct k8s_client *client;
 	struct workloads *workloads;
-	const struct pod_metrics *pod_metrics;
+	const struct polled_metrics *polled_metrics;
 	struct actuator *actuator;
 	struct agent_sync *sync;
 	struct net_timer *timer;

@@ -71,7 +71,8 @@ store_health(struct kube_operator *op, struct value item)
 
 	wire_target_health_read(item, &health);
 	r = health.key.len == 0 ? NULL : find_target(op, health.key);
-	error = r == NULL ? NULL : pod_metrics_error(op->pod_metrics, health.key, &hpa_reason);
+	error = r == NULL ? NULL :
+	    polled_metrics_error(op->polled_metrics, health.key, &hpa_reason);
 	if (error != NULL && !str_eq_c(health.signals, "PolicyFailed")) {
 		health.signals = STR("MissingMetrics");
 		health.detail = str_from_c(error);
@@ -196,7 +197,7 @@ run_pass(void *data)
 
 struct kube_operator *
 operator_new(const struct agent_runtime *runtime, const struct agent_state *state,
-    struct agent_kubernetes *kubernetes, const struct pod_metrics *pod_metrics,
+    struct agent_kubernetes *kubernetes, const struct polled_metrics *polled_metrics,
     struct actuator *actuator, struct agent_sync *sync)
 {
 	const char *group = agent_failover_group(runtime->config);
@@ -210,7 +211,7 @@ operator_new(const struct agent_runtime *runtime, const struct agent_state *stat
 		.on_standby = group != NULL, .connectivity = agent_state_connectivity(state),
 		.client = agent_kubernetes_client(kubernetes),
 		.workloads = agent_kubernetes_workloads(kubernetes), .actuator = actuator,
-		.pod_metrics = pod_metrics, .sync = sync, .next_event = runtime->epoch,
+		.polled_metrics = polled_metrics, .sync = sync, .next_event = runtime->epoch,
 		.command_warning.log = daemon_log_warning,
 		.write_warning.log = daemon_log_warning };
 	fair_queue_init(&op->commands);

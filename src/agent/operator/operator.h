@@ -16,7 +16,7 @@
 #pragma once
 
 #include "agent/kubernetes/kubernetes.h"
-#include "agent/pod_metrics/pod_metrics.h"
+#include "agent/polled_metrics/polled_metrics.h"
 #include "agent/sync/sync.h"
 
 struct kube_operator;
@@ -25,7 +25,8 @@ struct kube_operator;
  * Borrows its arguments. */
 struct kube_operator *operator_new(const struct agent_runtime *runtime,
     const struct agent_state *state, struct agent_kubernetes *kubernetes,
-    const struct pod_metrics *pod_metrics, struct actuator *actuator, struct agent_sync *sync);
+    const struct polled_metrics *polled_metrics, struct actuator *actuator,
+    struct agent_sync *sync);
 
 /* Cancels all requests and frees the operator. Accepts NULL. */
 void operator_free(struct kube_operator *op);

@@ -40,7 +40,7 @@ void agent_sync_claim_leases(struct agent_sync *sync);
  * `last`, also flushes the current second and marks the report as the final one. */
 void agent_sync_report(struct agent_sync *sync, bool last);
 
-/* Sends the result of pod_metrics_collect(), unless it is undefined. Call it after
+/* Sends the result of polled_metrics_collect(), unless it is undefined. Call it after
  * agent_sync_report(), since controllers take samples only for observed targets. */
 void agent_sync_report_samples(struct agent_sync *sync, struct value samples);
 

@@ -1,4 +1,4 @@
-/* Escapes text for roff and HTML, frames HTML pages, and wraps plain text with a greedy line fill. */
+/* Escapes text for roff and HTML, frames HTML pages, and wraps plain text greedily. */
 #include "cli/core/markup.h"
 
 static const char html_head[] =

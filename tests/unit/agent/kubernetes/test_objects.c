@@ -7,7 +7,7 @@
 #include <cmocka.h>
 
 #include "agent/kubernetes/objects.h"
-#include "agent/pod_metrics/series_totals.h"
+#include "agent/polled_metrics/series_totals.h"
 #include "kubernetes/client/filter.h"
 #include "kubernetes/resources/quantity.h"
 

@@ -4,8 +4,8 @@
  * pod of the workload, so a tenant cannot direct the agent anywhere else. */
 #include <math.h>
 
-#include "agent/pod_metrics/internal.h"
-#include "agent/pod_metrics/series_totals.h"
+#include "agent/polled_metrics/internal.h"
+#include "agent/polled_metrics/series_totals.h"
 #include "decision/pipeline/pipeline.h"
 #include "net/http/client.h"
 

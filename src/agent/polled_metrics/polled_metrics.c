@@ -5,7 +5,7 @@
  * two seconds late. A tick therefore sees a sample that was read just before it. */
 #include <limits.h>
 
-#include "agent/pod_metrics/internal.h"
+#include "agent/polled_metrics/internal.h"
 #include "api/row/scaling_spec.h"
 #include "api/row/summary.h"
 #include "base/fair_share.h"
@@ -30,7 +30,7 @@ static const struct {
 /* Polls */
 
 static void
-queue_run(struct pod_metrics *metrics, enum metric_from from)
+queue_run(struct polled_metrics *metrics, enum metric_from from)
 {
 	struct poll_queue *queue = &metrics->queues[from];
 	size_t share = fair_share(kinds[from].concurrency, 0, MAX(queue->n_namespaces, (size_t)1));
@@ -76,7 +76,7 @@ poll_reset(struct poll *poll)
 }
 
 static int64_t
-interval_ns(const struct pod_metrics *metrics, enum metric_from from)
+interval_ns(const struct polled_metrics *metrics, enum metric_from from)
 {
 	uint64_t step_s = MIN(MAX(metrics->runtime->config->observe_ms / 1000, 1), INTERVAL_S);
 	uint64_t steps = 1 + metrics->queues[from].cost / (kinds[from].cost_per_s * step_s);
@@ -181,7 +181,7 @@ source_set(struct source *source, enum err e, const struct wire_sample *sample,
 
 /* Returns the Kubernetes workload of a target, or NULL unless it is observed. */
 static const struct workload *
-workload_get(const struct pod_metrics *metrics, struct str key)
+workload_get(const struct polled_metrics *metrics, struct str key)
 {
 	const struct workload *workload = metrics->kubernetes == NULL ? NULL :
 	    workloads_get(agent_kubernetes_workloads(metrics->kubernetes), key);
@@ -193,7 +193,7 @@ enum err
 polled_target_pods(const struct polled_target *target, struct arena *arena,
     struct pod_list *ret, struct diag *diag)
 {
-	const struct pod_metrics *metrics = target->namespace->poll.metrics;
+	const struct polled_metrics *metrics = target->namespace->poll.metrics;
 	const struct workload *workload = workload_get(metrics, str_from_c(target->key));
 
 	if (workload == NULL)
@@ -204,7 +204,7 @@ polled_target_pods(const struct polled_target *target, struct arena *arena,
 
 /* Returns the `metrics` of a target's spec as an array. */
 static struct value
-spec_metrics(const struct pod_metrics *metrics, struct str key)
+spec_metrics(const struct polled_metrics *metrics, struct str key)
 {
 	struct value list =
 	    state_cache_target(agent_state_cache(metrics->state), key)->spec.metrics;
@@ -213,7 +213,7 @@ spec_metrics(const struct pod_metrics *metrics, struct str key)
 }
 
 static struct polled_namespace *
-namespace_get(struct pod_metrics *metrics, struct str name)
+namespace_get(struct polled_metrics *metrics, struct str name)
 {
 	struct polled_namespace *namespace = map_get(&metrics->namespaces, name);
 
@@ -228,7 +228,7 @@ namespace_get(struct pod_metrics *metrics, struct str name)
 
 /* Every workload gets cpu_avg and memory_avg, since any policy may read them. */
 static void
-target_add(struct pod_metrics *metrics, struct str key)
+target_add(struct polled_metrics *metrics, struct str key)
 {
 	struct value list = spec_metrics(metrics, key);
 	struct polled_target *target = mem_zalloc(sizeof(*target) +
@@ -255,7 +255,7 @@ target_add(struct pod_metrics *metrics, struct str key)
 }
 
 static void
-target_remove(struct pod_metrics *metrics, struct polled_target *target)
+target_remove(struct polled_metrics *metrics, struct polled_target *target)
 {
 	struct polled_namespace *namespace = target->namespace;
 
@@ -276,7 +276,8 @@ target_remove(struct pod_metrics *metrics, struct polled_target *target)
 }
 
 static bool
-has_polled_sources(const struct pod_metrics *metrics, struct str key, const struct row_target *row)
+has_polled_sources(const struct polled_metrics *metrics, struct str key,
+    const struct row_target *row)
 {
 	return str_eq_c(row_target_lease(row).agent, metrics->runtime->config->id) &&
 	    !row_is_summary(row->raw) &&
@@ -285,7 +286,7 @@ has_polled_sources(const struct pod_metrics *metrics, struct str key, const stru
 }
 
 static void
-targets_sync(struct pod_metrics *metrics)
+targets_sync(struct polled_metrics *metrics)
 {
 	const struct state_cache *cache = agent_state_cache(metrics->state);
 	const struct row_target *row;
@@ -306,6 +307,13 @@ targets_sync(struct pod_metrics *metrics)
 	for (size_t i = 0; state_cache_next_target(cache, &i, &key, &row);)
 		if (has_polled_sources(metrics, key, row) && !map_has(&metrics->targets, key))
 			target_add(metrics, key);
+	metrics->synced = true;
+}
+
+void
+polled_metrics_refresh(struct polled_metrics *metrics)
+{
+	metrics->synced = false;
 }
 
 /* Runs just after the start of each second. */
@@ -313,11 +321,13 @@ static void
 on_timer(void *data)
 {
 	enum { MARGIN_MS = 50 };
-	struct pod_metrics *metrics = data;
+	struct polled_metrics *metrics = data;
 	int64_t now_ns = clock_mono_ns();
 	struct map_entry *entry;
 
-	targets_sync(metrics);
+	/* A Kubernetes workload can appear or vanish without a change of the state. */
+	if (!metrics->synced || metrics->kubernetes != NULL)
+		targets_sync(metrics);
 	for (size_t i = 0; (entry = map_next(&metrics->targets, &i)) != NULL;) {
 		struct polled_target *target = entry->data;
 
@@ -338,13 +348,13 @@ on_timer(void *data)
 	    (uint64_t)(1000 + MARGIN_MS - clock_wall_ns() / NS_PER_MS % 1000), 0);
 }
 
-struct pod_metrics *
-pod_metrics_new(const struct agent_runtime *runtime, struct agent_state *state,
+struct polled_metrics *
+polled_metrics_new(const struct agent_runtime *runtime, struct agent_state *state,
     struct agent_kubernetes *kubernetes, struct plugins *plugins)
 {
-	struct pod_metrics *metrics = mem_alloc(sizeof(*metrics));
+	struct polled_metrics *metrics = mem_alloc(sizeof(*metrics));
 
-	*metrics = (struct pod_metrics){ runtime, state, kubernetes, plugins,
+	*metrics = (struct polled_metrics){ runtime, state, kubernetes, plugins,
 		.http = kubernetes == NULL ? NULL : http_client_new(runtime->loop),
 		.timer = net_timer_new(runtime->loop, on_timer, metrics) };
 	TAILQ_INIT(&metrics->unsent);
@@ -355,7 +365,7 @@ pod_metrics_new(const struct agent_runtime *runtime, struct agent_state *state,
 }
 
 void
-pod_metrics_free(struct pod_metrics *metrics)
+polled_metrics_free(struct polled_metrics *metrics)
 {
 	struct map_entry *entry;
 
@@ -376,7 +386,7 @@ pod_metrics_free(struct pod_metrics *metrics)
 /* Results */
 
 const char *
-pod_metrics_error(const struct pod_metrics *metrics, struct str key, const char **ret_reason)
+polled_metrics_error(const struct polled_metrics *metrics, struct str key, const char **ret_reason)
 {
 	const struct polled_target *target = metrics == NULL ? NULL :
 	    map_get(&metrics->targets, key);
@@ -408,7 +418,7 @@ sample_encode(const struct source *source, struct arena *arena)
 }
 
 struct value
-pod_metrics_collect(struct pod_metrics *metrics, struct arena *arena)
+polled_metrics_collect(struct polled_metrics *metrics, struct arena *arena)
 {
 	VEC(struct value_pair) pairs = { 0 };
 	struct polled_target *target;

@@ -2,7 +2,7 @@
  * `metrics` request (src/docs/reference/plugin.md). */
 #include <math.h>
 
-#include "agent/pod_metrics/internal.h"
+#include "agent/polled_metrics/internal.h"
 
 /* Of the texts in a request. JSON escapes make them at most six times as long, which leaves a
  * quarter of the protocol's line of 1 MiB for the rest. */
@@ -17,7 +17,7 @@ struct plugin_batch {
 };
 
 static struct plugin_batch *
-batch_get(struct pod_metrics *metrics, struct plugin *plugin, size_t text_bytes)
+batch_get(struct polled_metrics *metrics, struct plugin *plugin, size_t text_bytes)
 {
 	struct plugin_batch *batch;
 
@@ -132,7 +132,7 @@ batch_send(struct plugin_batch *batch)
 }
 
 void
-plugin_batches_send(struct pod_metrics *metrics)
+plugin_batches_send(struct polled_metrics *metrics)
 {
 	struct plugin_batch *batch;
 
@@ -142,7 +142,7 @@ plugin_batches_send(struct pod_metrics *metrics)
 }
 
 void
-plugin_batches_cancel(struct pod_metrics *metrics)
+plugin_batches_cancel(struct polled_metrics *metrics)
 {
 	struct plugin_batch *batch;
 

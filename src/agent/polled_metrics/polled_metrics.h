@@ -10,21 +10,24 @@
 #include "agent/plugin/plugin.h"
 #include "agent/state/agent_state.h"
 
-struct pod_metrics;
+struct polled_metrics;
 
 /* Starts polling. `kubernetes` may be NULL. The arguments must outlive the result. */
-struct pod_metrics *pod_metrics_new(const struct agent_runtime *runtime,
+struct polled_metrics *polled_metrics_new(const struct agent_runtime *runtime,
     struct agent_state *state, struct agent_kubernetes *kubernetes, struct plugins *plugins);
 
 /* Cancels all requests and frees the component. Accepts NULL. */
-void pod_metrics_free(struct pod_metrics *metrics);
+void polled_metrics_free(struct polled_metrics *metrics);
+
+/* Follows a change of the state cache, within a second. */
+void polled_metrics_refresh(struct polled_metrics *metrics);
 
 /* Returns why a metric that the target's spec names cannot be read, or NULL. Then sets
  * `*ret_reason` to the reason that an HPA's condition would have, such as
  * FailedGetResourceMetric. Both are valid until control returns to the event loop. */
-const char *pod_metrics_error(const struct pod_metrics *metrics, struct str key,
+const char *polled_metrics_error(const struct polled_metrics *metrics, struct str key,
     const char **ret_reason);
 
 /* Returns the samples of the targets that have new ones, as {key: {name: sample}} in
  * `arena`, or undefined. What exceeds the size of one report waits for the next call. */
-struct value pod_metrics_collect(struct pod_metrics *metrics, struct arena *arena);
+struct value polled_metrics_collect(struct polled_metrics *metrics, struct arena *arena);

@@ -1,11 +1,11 @@
-/* The targets, sources and polls of the pod metrics. */
+/* The targets, sources and polls of the polled metrics. */
 #pragma once
 
 #include <sys/queue.h>
 
 #include "agent/kubernetes/workloads.h"
-#include "agent/pod_metrics/pod_metrics.h"
-#include "agent/pod_metrics/pod_sample.h"
+#include "agent/polled_metrics/polled_metrics.h"
+#include "agent/polled_metrics/pod_sample.h"
 #include "api/row/metric_entry.h"
 #include "base/fair_queue.h"
 #include "kubernetes/client/client.h"
@@ -14,7 +14,7 @@ enum { POLL_TIMEOUT_MS = 10000 };
 
 /* A periodic read: of the resource usage in a namespace, or of one other source. */
 struct poll {
-	struct pod_metrics *metrics;
+	struct polled_metrics *metrics;
 	enum metric_from from;
 	struct fair_item turn;
 	int64_t due_ns, started_ns; /* Monotonic. */
@@ -75,7 +75,7 @@ struct poll_queue {
 	bool starting; /* Prevents recursion when a poll ends at once. */
 };
 
-struct pod_metrics {
+struct polled_metrics {
 	const struct agent_runtime *runtime;
 	struct agent_state *state;
 	struct agent_kubernetes *kubernetes; /* NULL without Kubernetes. */
@@ -84,11 +84,12 @@ struct pod_metrics {
 	struct http_client *http; /* For scrapes; it has no credentials. */
 	struct net_timer *timer;
 	struct map targets, namespaces;
+	bool synced; /* `targets` reflects the state cache. */
 	TAILQ_HEAD(, polled_target) unsent;
 	struct poll_queue queues[METRIC_FROM__COUNT];
 };
 
-/* Scheduling and results (pod_metrics.c) */
+/* Scheduling and results (polled_metrics.c) */
 
 /* Ends a run that had `cost`, and schedules the next. With ERR_BUSY, which means that
  * a cache is still loading, that is in a second. */
@@ -116,10 +117,10 @@ void adapter_poll_start(struct poll *poll);
 void plugin_poll_start(struct poll *poll);
 
 /* Sends the requests that plugin_poll_start() has filled. Call it before removing a source. */
-void plugin_batches_send(struct pod_metrics *metrics);
+void plugin_batches_send(struct polled_metrics *metrics);
 
 /* Cancels and frees all requests. Call it after removing all sources. */
-void plugin_batches_cancel(struct pod_metrics *metrics);
+void plugin_batches_cancel(struct polled_metrics *metrics);
 
 /* Scraping (pod_scraper.c) */
 

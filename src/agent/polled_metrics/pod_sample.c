@@ -1,5 +1,5 @@
 /* Classification of pods as measured, unready or missing, by the rules of the HPA. */
-#include "agent/pod_metrics/pod_sample.h"
+#include "agent/polled_metrics/pod_sample.h"
 
 #include "kubernetes/client/client.h"
 #include "kubernetes/resources/quantity.h"

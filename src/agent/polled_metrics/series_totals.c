@@ -1,5 +1,5 @@
 /* Aggregation of a scraped metric over its labels, like PromQL's `sum by (le)`. */
-#include "agent/pod_metrics/series_totals.h"
+#include "agent/polled_metrics/series_totals.h"
 
 #include <math.h>
 

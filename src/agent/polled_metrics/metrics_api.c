@@ -1,6 +1,6 @@
 /* Clients of metrics.k8s.io, custom.metrics.k8s.io and external.metrics.k8s.io. Every
  * request names the target's own namespace. */
-#include "agent/pod_metrics/internal.h"
+#include "agent/polled_metrics/internal.h"
 #include "kubernetes/client/discovery.h"
 #include "kubernetes/resources/quantity.h"
 
