@@ -6,6 +6,7 @@
 #include <stdint.h>
 #include <stdio.h>
 
+#include "base/arena.h"
 #include "base/ascii.h"
 #include "base/mem.h"
 
@@ -207,4 +208,49 @@ buf_take(struct buf *buf)
 	data = buf->data;
 	*buf = (struct buf){ 0 };
 	return data;
+}
+
+struct str
+str_copy(struct arena *arena, struct str s)
+{
+	return str_from(arena_strndup(arena, s.p, s.len), s.len);
+}
+
+struct str
+str_unescape_pointer(struct arena *arena, struct str part)
+{
+	char *out = arena_alloc(arena, part.len + 1);
+	size_t n = 0;
+
+	for (size_t i = 0; i < part.len; i++) {
+		char c = part.p[i];
+
+		if (c == '~' && i + 1 < part.len && (part.p[i + 1] == '0' || part.p[i + 1] == '1'))
+			c = part.p[++i] == '0' ? '~' : '/';
+		out[n++] = c;
+	}
+	return str_from(out, n);
+}
+
+struct str
+buf_move(struct arena *arena, struct buf *buf)
+{
+	struct str text = str_copy(arena, buf_str(buf));
+
+	buf_fini(buf);
+	return text;
+}
+
+void
+buf_add_percent_encoded(struct buf *buf, struct str text, const char *keep)
+{
+	for (size_t i = 0; i < text.len; i++) {
+		unsigned char c = (unsigned char)text.p[i];
+
+		if (ascii_is_digit(c) || (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') ||
+		    (c != '\0' && strchr(keep, c) != NULL))
+			buf_add_byte(buf, (char)c);
+		else
+			buf_printf(buf, "%%%02X", c);
+	}
 }

@@ -10,6 +10,8 @@
 
 #include "base/macros.h"
 
+struct arena;
+
 /* A slice that borrows its bytes. `{ NULL, 0 }` is a valid empty slice. */
 struct str {
 	const char *p;
@@ -69,6 +71,12 @@ bool str_to_u64(struct str digits, uint64_t *ret);
 /* Returns the offset of the first `needle` at or after `from`, or -1. */
 ptrdiff_t str_find(struct str s, struct str needle, size_t from);
 
+/* Returns a NUL-terminated copy in `arena`. */
+struct str str_copy(struct arena *arena, struct str s);
+
+/* Decodes "~0" and "~1" in a component of a JSON Pointer (RFC 6901), into `arena`. */
+struct str str_unescape_pointer(struct arena *arena, struct str part);
+
 enum { STR_DISTANCE_MAX = 64 }; /* bytes compared by str_distance() */
 /* Returns the Damerau-Levenshtein edit distance (optimal string alignment) of
  * the first STR_DISTANCE_MAX bytes. */
@@ -103,6 +111,11 @@ const char *buf_cstr(struct buf *buf);
 /* Returns the NUL-terminated contents and empties the buffer. The caller frees
  * them with mem_free(). */
 char *buf_take(struct buf *buf);
+/* Returns the NUL-terminated contents in `arena`, and frees the buffer as buf_fini() does. */
+struct str buf_move(struct arena *arena, struct buf *buf);
+/* Appends `text` percent-encoded (RFC 3986), except ASCII letters, digits and the bytes in
+ * `keep`. */
+void buf_add_percent_encoded(struct buf *buf, struct str text, const char *keep);
 
 /* Appends `len` bytes. */
 static inline void

@@ -132,7 +132,6 @@ struct str
 utf8_to_valid(struct arena *arena, struct str text)
 {
 	struct buf out = { 0 };
-	struct str ret;
 
 	if (utf8_valid(text))
 		return text;
@@ -143,7 +142,5 @@ utf8_to_valid(struct arena *arena, struct str text)
 		i += utf8_decode(text.p + i, text.len - i, &rune);
 		buf_add(&out, bytes, utf8_encode(rune, bytes));
 	}
-	ret = str_from(arena_strndup(arena, out.data, out.len), out.len);
-	buf_fini(&out);
-	return ret;
+	return buf_move(arena, &out);
 }

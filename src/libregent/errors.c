@@ -83,8 +83,7 @@ errors_export(const struct rego_errors *from, struct regent_errors **ret)
 		};
 	}
 	rego_errors_format(from, &text);
-	errors->text = arena_strndup(arena, text.data, text.len);
-	buf_fini(&text);
+	errors->text = buf_move(arena, &text).p;
 	*ret = errors;
 }
 

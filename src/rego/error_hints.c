@@ -85,7 +85,6 @@ static const char *
 expand_hint(struct arena *arena, const char *hint, struct str replacement)
 {
 	struct buf out = { 0 };
-	const char *copy;
 
 	for (; *hint != '\0'; hint++) {
 		if (hint[0] == '$' && hint[1] == '1') {
@@ -95,9 +94,7 @@ expand_hint(struct arena *arena, const char *hint, struct str replacement)
 			buf_add_byte(&out, *hint);
 		}
 	}
-	copy = arena_strndup(arena, out.data, out.len);
-	buf_fini(&out);
-	return copy;
+	return buf_move(arena, &out).p;
 }
 
 void

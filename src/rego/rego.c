@@ -310,8 +310,7 @@ rego_read_package(const struct rego_source *source,
 	    &module, errors);
 	if (e == OK) {
 		print_term(module->package, &text);
-		*ret = arena_strndup(errors->arena, text.data, text.len);
-		buf_fini(&text);
+		*ret = buf_move(errors->arena, &text).p;
 	}
 	finalize_errors(errors, from);
 	arena_free(arena);
@@ -467,8 +466,7 @@ rego_policy_optimize(const struct rego_policy *policy,
 		if (compiled_find(policy->compiled, &ref) != NULL)
 			continue;
 		print_term(&ref, &text);
-		*ret_missing = arena_strndup(arena, text.data, text.len);
-		buf_fini(&text);
+		*ret_missing = buf_move(arena, &text).p;
 		return ERR_NOTFOUND;
 	}
 	if (n == 0)
@@ -535,8 +533,7 @@ parse_context(struct arena *arena, const struct rego_options *options,
 	    options->package != NULL ? options->package : "__query__");
 	for (size_t i = 0; i < options->n_imports; i++)
 		buf_printf(&text, "import %s\n", options->imports[i]);
-	copy = str_from(arena_strndup(arena, text.data, text.len), text.len);
-	buf_fini(&text);
+	copy = buf_move(arena, &text);
 	e = parse_module(arena, "", copy, REGO_V1, ret, errors);
 	/* Report the first import on line 1, like the package. */
 	for (size_t i = from; i < errors->list.n; i++)

@@ -759,9 +759,7 @@ key_to_json(struct arena *arena, struct value key)
 	if (key.tag == VALUE_STRING)
 		return key;
 	value_to_json(key, JSON_HTML_ESCAPE, &text); /* as Go does */
-	key = value_string(str_from(arena_memdup(arena, text.data, text.len),
-	    text.len));
-	buf_fini(&text);
+	key = value_string(buf_move(arena, &text));
 	return key;
 }
 

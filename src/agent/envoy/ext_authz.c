@@ -144,13 +144,10 @@ static struct str
 encode_json(struct arena *arena, struct value v)
 {
 	struct buf text = { 0 };
-	struct str copy;
 
 	value_to_json(v, JSON_COMPACT, &text);
 	buf_add_byte(&text, '\n');
-	copy = str_from(arena_strndup(arena, text.data, text.len), text.len);
-	buf_fini(&text);
-	return copy;
+	return buf_move(arena, &text);
 }
 
 /* Builds a circuit's denial. The client is untrusted, so it gets only the short

@@ -6,6 +6,7 @@
  * circuit fed only by collectors would never close, and a hung call would count
  * twice. */
 #include "agent/ingest/internal.h"
+#include "decision/pipeline/pipeline.h"
 #include "metrics/collect/collect.h"
 
 /* Records the source of each measure that a target's sample has. */
@@ -65,7 +66,7 @@ on_sample(void *arg, const struct metric_update *sample)
 		    ACTUATOR_READY_UNKNOWN, sample->replicas,
 		    sample->has_ready ? sample->ready : ACTUATOR_READY_UNKNOWN);
 	if (sample->object == ROW_TARGET)
-		key = push_api_target_key(arena, key, target);
+		key = pipeline_metric_key(arena, key, target->spec.service);
 	if (sample->object == ROW_TARGET && sample->endpoint.len != 0)
 		key = str_from_c(arena_printf(arena, STR_FMT "\n" STR_FMT,
 		    STR_ARG(key), STR_ARG(sample->endpoint)));

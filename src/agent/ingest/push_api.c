@@ -9,6 +9,7 @@
 #include "api/row/scaling_spec.h"
 #include "base/name_validation.h"
 #include "base/scoped_name.h"
+#include "decision/pipeline/pipeline.h"
 
 #define OUTCOME_FIELDS(FIELD) \
 	FIELD(circuit, STR, OPTIONAL, "circuit that guarded the call") \
@@ -88,22 +89,6 @@ rate_limiter_acquire(struct rate_limiter *limiter, struct str namespace, size_t 
 	    n + namespace_share_used(&limiter->items, namespace) / 4))
 		return namespace_share_refuse(&limiter->items, namespace, diag);
 	return namespace_share_acquire(&limiter->items, namespace, n, diag);
-}
-
-struct str
-push_api_target_key(struct arena *arena, struct str key,
-    const struct row_target *row)
-{
-	struct str service = row->spec.service;
-	ptrdiff_t slash = str_find(key, STR("/"), 0);
-
-	if (service.len == 0 || slash < 0)
-		return key;
-	slash = str_find(key, STR("/"), (size_t)slash + 1);
-	if (slash < 0)
-		return key;
-	return str_from_c(arena_printf(arena, "%.*s/service/" STR_FMT,
-	    (int)slash, key.p, STR_ARG(service)));
 }
 
 /* -- Outcomes --------------------------------------------------------------- */
@@ -327,7 +312,7 @@ count_outcome(struct agent_ingest *ingest, struct arena *arena,
 	if (target == NULL)
 		settle(ingest, key, posted, now_ns, &outcome);
 	else
-		key = push_api_target_key(arena, key, target);
+		key = pipeline_metric_key(arena, key, target->spec.service);
 	counted = buckets_add_outcome(ingest->buckets, key, &outcome,
 	    now_ns / NS_PER_S);
 	if (target != NULL)
@@ -563,7 +548,7 @@ count_signals(struct agent_ingest *ingest, struct arena *arena,
 		if (!has_utilization && gauges->n_named == 0 && gauges->in_flight < 0)
 			return false;
 	}
-	key = push_api_target_key(arena, key, row);
+	key = pipeline_metric_key(arena, key, row->spec.service);
 	if (gauges->n_named != 0)
 		counted = buckets_set_gauges(ingest->buckets, key, gauges->named,
 		    gauges->n_named, now_ns / NS_PER_S);

@@ -29,11 +29,6 @@ struct reported_outcome {
 	uint64_t generation; /* The generation that admitted or denied the calls. */
 };
 
-/* Returns the key under which a target's metrics are reported: `key` itself, or
- * REGION/NAMESPACE/service/SERVICE in `arena` if the spec names a service. */
-struct str push_api_target_key(struct arena *arena, struct str key,
-    const struct row_target *row);
-
 /* Counts `n` outcomes. Returns ERR_BUSY and counts none if they would exceed the rate
  * limit, or the share of the sender's `namespace`. `arena` is scratch space. */
 MUST_CHECK enum err push_api_add_outcomes(struct agent_ingest *ingest,

@@ -29,8 +29,7 @@ decode_binary(struct arena *arena, struct rego_source *file, struct diag *diag)
 	for (char *c = text; (c = strpbrk(c, "+/")) != NULL; c++)
 		*c = *c == '+' ? '-' : '_';
 	e = jws_decode(str_from(text, strcspn(text, "=")), &bytes);
-	file->text = str_from(arena_memdup(arena, bytes.data, bytes.len), bytes.len);
-	buf_fini(&bytes);
+	file->text = buf_move(arena, &bytes);
 	return e == OK ? OK : err_set(diag, e, "%s is not valid base64", file->file);
 }
 

@@ -487,12 +487,9 @@ static const char *
 sanitize(struct arena *arena, struct str text)
 {
 	struct buf out = { 0 };
-	const char *ret;
 
 	show_text(value_string(text), &out);
-	ret = arena_strdup(arena, buf_cstr(&out));
-	buf_fini(&out);
-	return ret;
+	return buf_move(arena, &out).p;
 }
 
 enum exit_code

@@ -51,12 +51,9 @@ const char *
 show_time_string(struct arena *arena, int64_t ns)
 {
 	struct buf text = { 0 };
-	const char *copy;
 
 	show_time(value_int(ns), &text);
-	copy = arena_strdup(arena, buf_cstr(&text));
-	buf_fini(&text);
-	return copy;
+	return buf_move(arena, &text).p;
 }
 
 /* Returns true for keys whose values are Unix nanoseconds, at any depth. */

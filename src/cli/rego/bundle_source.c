@@ -2,13 +2,6 @@
  * verifies its signature. */
 #include "cli/rego/bundle_source.h"
 
-struct download {
-	struct arena *arena;
-	struct str archive;
-	enum err e;
-	struct diag *diag;
-};
-
 enum err
 bundle_source_check_reply(const struct http_reply *reply, struct diag *diag)
 {
@@ -20,39 +13,18 @@ bundle_source_check_reply(const struct http_reply *reply, struct diag *diag)
 	    ": too many redirects, or one to an insecure or invalid URL" : "");
 }
 
-static void
-on_reply(void *owner, const struct http_reply *reply)
-{
-	struct download *d = owner;
-
-	d->e = bundle_source_check_reply(reply, d->diag);
-	if (d->e == OK)
-		d->archive = str_from(arena_strndup(d->arena, reply->body.p,
-		    reply->body.len), reply->body.len);
-}
-
 enum err
 bundle_source_download(struct arena *arena, const struct bundle_source *source,
     unsigned timeout_ms, struct str *ret, struct diag *diag)
 {
-	struct download d = { .arena = arena, .diag = diag };
-	const struct http_call_options request = { .url = source->url,
-		.reply_max = BUNDLE_ARCHIVE_BYTES_MAX, .timeout_ms = timeout_ms,
-		.fn = on_reply, .owner = &d };
-	struct http_client *client;
-	uv_loop_t loop;
+	const struct http_reply reply = http_call_blocking(source->service,
+	    &(struct http_call_options){ .url = source->url, .reply_max = BUNDLE_ARCHIVE_BYTES_MAX,
+		.timeout_ms = timeout_ms }, arena);
+	enum err e = bundle_source_check_reply(&reply, diag);
 
-	MUST(uv_loop_init(&loop) == 0);
-	client = http_client_new(&loop);
-	d.e = http_service_call(client, source->service, &request, diag);
-	while (d.e == OK && d.archive.p == NULL)
-		IGNORE_RESULT(uv_run(&loop, UV_RUN_ONCE));
-	http_client_free(client);
-	IGNORE_RESULT(uv_run(&loop, UV_RUN_DEFAULT));
-	MUST(uv_loop_close(&loop) == 0);
-	if (d.e == OK)
-		*ret = d.archive;
-	return d.e;
+	if (e == OK)
+		*ret = reply.body;
+	return e;
 }
 
 static enum err

@@ -324,12 +324,9 @@ static const char *
 json_text(struct arena *arena, struct value v)
 {
 	struct buf json = { 0 };
-	const char *copy;
 
 	value_to_json(v, JSON_HTML_ESCAPE, &json);
-	copy = arena_strndup(arena, json.data, json.len);
-	buf_fini(&json);
-	return copy;
+	return buf_move(arena, &json).p;
 }
 
 static void

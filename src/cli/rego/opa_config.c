@@ -14,16 +14,6 @@ enum {
 	DIGITS_MAX = 18, /* longer numbers are treated as strings */
 };
 
-/* Copies the buffer to the arena and frees it. */
-static struct str
-move_to_arena(struct arena *arena, struct buf *text)
-{
-	struct str ret = str_from_c(arena_strdup(arena, buf_cstr(text)));
-
-	buf_fini(text);
-	return ret;
-}
-
 /* Expands ${NAME}. References to unset variables stay unchanged. */
 static struct str
 expand_env(struct arena *arena, const char *text)
@@ -42,7 +32,7 @@ expand_env(struct arena *arena, const char *text)
 		text = end + 1;
 	}
 	buf_add_c(&out, text);
-	return move_to_arena(arena, &out);
+	return buf_move(arena, &out);
 }
 
 static enum err
@@ -52,7 +42,7 @@ read_text(struct arena *arena, const char *path, struct str *ret,
 	struct buf text = { 0 };
 	struct diag cause = { 0 };
 	enum err e = file_read(path, CONFIG_MAX, &text, &cause);
-	struct str kept = move_to_arena(arena, &text);
+	struct str kept = buf_move(arena, &text);
 
 	if (e != OK)
 		return err_set(diag, e, "%s: %s", path, cause.text);
@@ -90,7 +80,7 @@ next_token(struct arena *arena, const char **at, const char *ends)
 			(*at)++;
 		buf_add_byte(&word, **at);
 	}
-	return move_to_arena(arena, &word);
+	return buf_move(arena, &word);
 }
 
 /* Infers a value's type as OPA does: null is an empty object, and 007 is a string. */
@@ -248,5 +238,5 @@ opa_config_query(struct arena *arena, struct str path)
 		len += slash >= 0;
 		path = str_from(path.p + len, path.len - len);
 	}
-	return move_to_arena(arena, &query).p;
+	return buf_move(arena, &query).p;
 }

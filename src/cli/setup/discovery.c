@@ -172,7 +172,6 @@ static const char *
 service_matchers(struct arena *arena, struct value labels)
 {
 	struct buf text = { 0 };
-	const char *matchers;
 
 	for (size_t i = 0; i < ARRAY_LEN(service_labels); i++) {
 		const char *value = get_label(arena, labels, service_labels[i]);
@@ -180,9 +179,7 @@ service_matchers(struct arena *arena, struct value labels)
 		if (value != NULL)
 			add_matcher(&text, service_labels[i], value);
 	}
-	matchers = arena_strdup(arena, buf_cstr(&text));
-	buf_fini(&text);
-	return matchers;
+	return buf_move(arena, &text).p;
 }
 
 /* Prefers the histogram with the most request-related words in its name. */

@@ -94,8 +94,7 @@ propose(const struct plugin_proposals *found, const char *plugin, struct value r
 	    MAX(max, MAX(min, 1u)), found->agent, plugin, to_yaml(arena, resource));
 	if (proposal.has_metrics)
 		add_metrics(arena, plugin, metrics, &spec);
-	proposal.spec = arena_strdup(arena, buf_cstr(&spec));
-	buf_fini(&spec);
+	proposal.spec = buf_move(arena, &spec).p;
 	return proposal;
 }
 

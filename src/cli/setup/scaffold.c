@@ -97,9 +97,7 @@ scaffold_quote(struct arena *arena, const char *text)
 	if (text[n] == '\0')
 		return arena_printf(arena, "'%s'", text);
 	value_to_json(value_string_c(text), JSON_COMPACT, &json);
-	text = arena_strndup(arena, json.data, json.len);
-	buf_fini(&json);
-	return text;
+	return buf_move(arena, &json).p;
 }
 
 const char *

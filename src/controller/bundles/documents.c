@@ -409,12 +409,6 @@ on_validated(void *data)
 			d->region }, on_uploaded, submission);
 }
 
-static struct str
-copy_str(struct arena *arena, struct str text)
-{
-	return str_from(arena_memdup(arena, text.p, text.len), text.len);
-}
-
 enum err
 document_submit(struct bundle_service *service, const struct document *document,
     document_done_fn *done, void *data)
@@ -429,11 +423,11 @@ document_submit(struct bundle_service *service, const struct document *document,
 		.done = done,
 		.data = data };
 	validation_init(&submission->validation);
-	d->region = copy_str(arena, document->region);
-	d->path = copy_str(arena, document->path);
-	d->principal = copy_str(arena, document->principal);
-	d->client = copy_str(arena, document->client);
-	d->text = copy_str(arena, document->text);
+	d->region = str_copy(arena, document->region);
+	d->path = str_copy(arena, document->path);
+	d->principal = str_copy(arena, document->principal);
+	d->client = str_copy(arena, document->client);
+	d->text = str_copy(arena, document->text);
 	d->note = value_defined(document->note) ?
 	    value_copy(arena, document->note) : VALUE_UNDEF;
 	d->if_revision = value_defined(document->if_revision) ?

@@ -87,9 +87,7 @@ read_external(struct explain *explain, struct state_view *view,
 	enum err e = state_key_parse(explain->decision.key, &parts, diag);
 
 	if (read_history_blob(explain, explain->decision.external, &json)) {
-		e = value_from_json(arena, str_from(arena_strndup(arena, json.data,
-		    json.len), json.len), &json_limits_default, ret, diag);
-		buf_fini(&json);
+		e = value_from_json(arena, buf_move(arena, &json), &json_limits_default, ret, diag);
 		return e;
 	}
 	buf_fini(&json);

@@ -73,12 +73,6 @@ problem_is_visible(const struct problem *problem, const struct state_access *acc
 
 /* Tracking */
 
-static struct str
-copy_str(struct arena *arena, struct str text)
-{
-	return text.len == 0 ? STR("") : str_from(arena_strndup(arena, text.p, text.len), text.len);
-}
-
 /* A text can quote a peer, so its length and its encoding are not trusted, and its line
  * breaks could forge further problems. */
 static const char *
@@ -100,16 +94,16 @@ snapshot_add(struct snapshot *snapshot, const struct tracked *from)
 	struct problem *p = &tracked->problem;
 
 	p->id = arena_strdup(arena, p->id);
-	p->key = copy_str(arena, p->key);
-	p->region = copy_str(arena, p->region);
-	p->scope = copy_str(arena, p->scope);
-	p->agent = copy_str(arena, p->agent);
-	p->instance = copy_str(arena, p->instance);
+	p->key = str_copy(arena, p->key);
+	p->region = str_copy(arena, p->region);
+	p->scope = str_copy(arena, p->scope);
+	p->agent = str_copy(arena, p->agent);
+	p->instance = str_copy(arena, p->instance);
 	p->summary = copy_text(arena, p->summary);
 	p->cause = copy_text(arena, p->cause);
 	if (p->public_cause != NULL)
 		p->public_cause = copy_text(arena, p->public_cause);
-	p->cause_region = copy_str(arena, p->cause_region);
+	p->cause_region = str_copy(arena, p->cause_region);
 	p->remedy = copy_text(arena, p->remedy);
 	p->command = copy_text(arena, p->command);
 	IGNORE_RESULT(map_put(&snapshot->by_id, str_from_c(p->id), tracked));
@@ -220,7 +214,7 @@ note_unhealthy(struct health *health, struct str scope, int64_t now_s)
 	at_s = map_get(&health->unhealthy_at, scope);
 	if (at_s == NULL) {
 		at_s = arena_alloc(health->scopes, sizeof(*at_s));
-		IGNORE_RESULT(map_put(&health->unhealthy_at, copy_str(health->scopes, scope),
+		IGNORE_RESULT(map_put(&health->unhealthy_at, str_copy(health->scopes, scope),
 		    at_s));
 	}
 	*at_s = now_s;

@@ -69,8 +69,7 @@ request_add_note(struct request *request, const char *fmt, ...)
 	va_start(ap, fmt);
 	buf_vprintf(&text, fmt, ap);
 	va_end(ap);
-	request->note = arena_strdup(request->arena, buf_cstr(&text));
-	buf_fini(&text);
+	request->note = buf_move(request->arena, &text).p;
 }
 
 size_t

@@ -124,7 +124,6 @@ static struct value
 normalize(struct str text, struct value data, struct arena *arena)
 {
 	struct buf out = { 0 };
-	struct value result;
 
 	while (text.len != 0) {
 		struct str word = str_from(text.p, MAX(name_length(text), (size_t)1));
@@ -137,9 +136,7 @@ normalize(struct str text, struct value data, struct arena *arena)
 		if (value_defined(document))
 			value_to_json(document, JSON_COMPACT, &out);
 	}
-	result = value_string_c(arena_strdup(arena, buf_cstr(&out)));
-	buf_fini(&out);
-	return result;
+	return value_string_c(buf_move(arena, &out).p);
 }
 
 /* Returns the queries and support rules as a set, because their order has no meaning. */

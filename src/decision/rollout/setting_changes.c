@@ -86,7 +86,6 @@ setting_changes(enum row_object kind, struct str key, const struct object_versio
     const struct object_version *after, struct arena *arena)
 {
 	struct buf list = { 0 };
-	const char *text;
 
 	if (kind == ROW_TARGET) {
 		struct scale_settings a, b;
@@ -106,7 +105,5 @@ setting_changes(enum row_object kind, struct str key, const struct object_versio
 		pipeline_breaker_settings(after->policy, key, after->spec, &b);
 		breaker_settings_diff(&a, &b, add_difference, &list);
 	}
-	text = arena_strdup(arena, buf_cstr(&list));
-	buf_fini(&list);
-	return text;
+	return buf_move(arena, &list).p;
 }

@@ -144,7 +144,6 @@ baseline_add(struct arena *arena, struct str baseline, int64_t hour,
 	int64_t known = (int64_t)old.pairs.len / 2;
 	struct buf text = { 0 };
 	char band[BAND_LEN];
-	struct str result;
 
 	/* After the clock was set back, do not overwrite recorded hours. */
 	if ((elapsed < 0 && elapsed > -HOURS) ||
@@ -163,9 +162,7 @@ baseline_add(struct arena *arena, struct str baseline, int64_t hour,
 		pair = hour_at(&old, age - elapsed);
 		buf_add(&text, pair == NULL ? "  " : pair, 2);
 	}
-	result = str_from(arena_strndup(arena, text.data, text.len), text.len);
-	buf_fini(&text);
-	return result;
+	return buf_move(arena, &text);
 }
 
 struct baseline_band

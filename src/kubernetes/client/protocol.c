@@ -1,7 +1,6 @@
 /* Builds the URLs of Kubernetes API requests, and reads objects and errors. */
 #include "kubernetes/client/protocol.h"
 
-#include <ctype.h>
 
 enum { STATUS_MESSAGE_MAX = 500 }; /* bytes kept of the server's message */
 
@@ -135,14 +134,7 @@ k8s_api_group(struct str api_version)
 static void
 add_escaped(struct buf *url, struct str text)
 {
-	for (size_t i = 0; i < text.len; i++) {
-		unsigned char c = (unsigned char)text.p[i];
-
-		if (c != 0 && c < 128 && (isalnum(c) || strchr("-._~*", c) != NULL))
-			buf_add_byte(url, (char)c);
-		else
-			buf_printf(url, "%%%02X", c);
-	}
+	buf_add_percent_encoded(url, text, "-._~*");
 }
 
 void

@@ -6,9 +6,8 @@
 
 #include "base/limit_events.h"
 #include "base/name_validation.h"
+#include "metrics/collect/exposition_parser.h"
 #include "metrics/collect/internal.h"
-
-enum { NUMBER_MAX = 63 }; /* Bytes. */
 
 /* -- Parsing -- */
 
@@ -28,20 +27,7 @@ cut(struct str *rest, char c)
 static bool
 parse_number(struct str text, double *ret)
 {
-	char copy[NUMBER_MAX + 1];
-	char *end;
-	size_t i;
-
-	if (text.len == 0 || text.len > NUMBER_MAX)
-		return false;
-	for (i = 0; i < text.len; i++)
-		if (strchr("0123456789+-.eE", text.p[i]) == NULL ||
-		    text.p[i] == '\0')
-			return false;
-	memcpy(copy, text.p, text.len);
-	copy[text.len] = '\0';
-	*ret = strtod(copy, &end);
-	return *end == '\0' && isfinite(*ret);
+	return exposition_parse_number(text, ret) && isfinite(*ret);
 }
 
 static bool

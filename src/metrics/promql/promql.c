@@ -28,25 +28,13 @@ promql_result_name(enum promql_result outcome)
 
 /* -- Requests -- */
 
-static bool
-is_unreserved(char c)
-{
-	return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') ||
-	    (c >= '0' && c <= '9') || strchr("-_.~", c) != NULL;
-}
-
 void
 promql_url(const char *base, struct str query, int64_t time_ns, struct buf *out)
 {
 	int64_t ms = time_ns / NS_PER_MS;
 
 	buf_printf(out, "%s/api/v1/query?query=", base);
-	for (size_t i = 0; i < query.len; i++) {
-		if (query.p[i] != '\0' && is_unreserved(query.p[i]))
-			buf_add_byte(out, query.p[i]);
-		else
-			buf_printf(out, "%%%02X", (unsigned char)query.p[i]);
-	}
+	buf_add_percent_encoded(out, query, "-_.~");
 	buf_printf(out, "&time=%lld.%03d", (long long)(ms / 1000),
 	    (int)(ms % 1000));
 }

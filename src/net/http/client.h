@@ -114,10 +114,6 @@ MUST_CHECK enum err http_bearer(const char *path, struct buf *header,
 MUST_CHECK enum err http_call(struct http_client *client,
     const struct http_call_options *options, struct http_call **ret,
     struct diag *diag);
-/* Performs one request on a private event loop and waits for it, for programs without a
- * loop. Ignores `fn` and `owner`. Returns the status, error text and body in `arena`. */
-struct http_reply http_call_blocking(const struct http_call_options *options,
-    struct arena *arena);
 /* Cancels a call without invoking its callback. */
 void http_call_cancel(struct http_call *call);
 
@@ -140,3 +136,7 @@ struct http_service {
 MUST_CHECK enum err http_service_call(struct http_client *client,
     const struct http_service *service, const struct http_call_options *options,
     struct diag *diag);
+/* Runs http_service_call() on a private event loop and waits for it, for programs without a
+ * loop. Ignores `fn` and `owner`. Returns the status, error text and body in `arena`. */
+struct http_reply http_call_blocking(const struct http_service *service,
+    const struct http_call_options *options, struct arena *arena);

@@ -14,14 +14,13 @@ on_reply(void *owner, const struct http_reply *reply)
 
 	call->reply = (struct http_reply){ .e = reply->e, .status = reply->status,
 		.text = arena_strdup(call->arena, reply->text),
-		.body = reply->body.len == 0 ? STR("") :
-		    str_from(arena_memdup(call->arena, reply->body.p, reply->body.len),
-			reply->body.len) };
+		.body = str_copy(call->arena, reply->body) };
 	uv_stop(&call->loop);
 }
 
 struct http_reply
-http_call_blocking(const struct http_call_options *options, struct arena *arena)
+http_call_blocking(const struct http_service *service, const struct http_call_options *options,
+    struct arena *arena)
 {
 	struct blocking_call call = { .arena = arena };
 	struct http_call_options request = *options;
@@ -32,7 +31,7 @@ http_call_blocking(const struct http_call_options *options, struct arena *arena)
 	request.owner = &call;
 	MUST(uv_loop_init(&call.loop) == 0);
 	client = http_client_new(&call.loop);
-	call.reply.e = http_call(client, &request, NULL, &diag);
+	call.reply.e = http_service_call(client, service, &request, &diag);
 	call.reply.text = arena_strdup(arena, diag.text);
 	if (call.reply.e == OK)
 		IGNORE_RESULT(uv_run(&call.loop, UV_RUN_DEFAULT));

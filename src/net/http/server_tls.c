@@ -220,8 +220,7 @@ tls_external_peer(const struct tls *tls, void *session, struct arena *arena)
 		buf_add(&chain, text.data, text.size);
 		gnutls_free(text.data);
 	}
-	peer.chain = str_from(arena_memdup(arena, chain.data, chain.len), chain.len);
-	buf_fini(&chain);
+	peer.chain = buf_move(arena, &chain);
 	return peer;
 }
 

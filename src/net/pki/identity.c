@@ -57,19 +57,7 @@ read_name(struct str part, char out[NAME_ID_BYTES + 1])
 static bool
 read_member(struct str part, uint64_t *ret_member)
 {
-	uint64_t n = 0;
-
-	if (part.len == 0 || part.p[0] == '0')
-		return false;
-	for (size_t i = 0; i < part.len; i++) {
-		unsigned digit = (unsigned)(unsigned char)part.p[i] - '0';
-
-		if (digit > 9 || n > (UINT64_MAX - digit) / 10)
-			return false;
-		n = n * 10 + digit;
-	}
-	*ret_member = n;
-	return true;
+	return part.len != 0 && part.p[0] != '0' && str_to_u64(part, ret_member);
 }
 
 static bool

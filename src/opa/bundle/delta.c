@@ -136,20 +136,12 @@ not_found(const struct patcher *p)
 static struct str
 next_token(struct patcher *p)
 {
-	char *text = arena_alloc(p->arena, p->path.len + 1);
-	size_t i = 0, len = 0;
+	ptrdiff_t slash = str_find(p->path, STR("/"), 0);
+	struct str part = str_from(p->path.p, slash < 0 ? p->path.len : (size_t)slash);
+	size_t used = part.len + (slash >= 0);
 
-	for (; i < p->path.len && p->path.p[i] != '/'; i++) {
-		char c = p->path.p[i];
-
-		if (c == '~' && i + 1 < p->path.len &&
-		    (p->path.p[i + 1] == '0' || p->path.p[i + 1] == '1'))
-			c = p->path.p[++i] == '0' ? '~' : '/';
-		text[len++] = c;
-	}
-	i += i < p->path.len;
-	p->path = str_from(p->path.p + i, p->path.len - i);
-	return str_from(text, len);
+	p->path = str_from(p->path.p + used, p->path.len - used);
+	return str_unescape_pointer(p->arena, part);
 }
 
 static MUST_CHECK enum err

@@ -12,6 +12,7 @@
 #include <stdlib.h>
 
 #include "opa/bundle/files.h"
+#include "opa/bundle/roots.h"
 
 #define MANIFEST ".manifest"
 
@@ -30,22 +31,11 @@ copy_string(struct arena *arena, struct value v)
 
 /* -- Roots -- */
 
-/* Returns true if `path` is at or below `root`. Neither has leading or trailing
- * slashes. */
-static bool
-is_below(const char *path, const char *root)
-{
-	size_t len = strlen(root);
-
-	return len == 0 || (strncmp(path, root, len) == 0 &&
-	    (path[len] == '\0' || path[len] == '/'));
-}
-
 bool
 bundle_covers(const struct bundle *bundle, const char *path)
 {
 	for (size_t i = 0; i < bundle->n_roots; i++)
-		if (is_below(path, bundle->roots[i]))
+		if (roots_is_below(path, bundle->roots[i]))
 			return true;
 	return false;
 }
@@ -110,8 +100,8 @@ const char *
 bundle_overlaps(const struct bundle *bundle, const char *path)
 {
 	for (size_t i = 0; i < bundle->n_roots; i++)
-		if (is_below(bundle->roots[i], path) ||
-		    is_below(path, bundle->roots[i]))
+		if (roots_is_below(bundle->roots[i], path) ||
+		    roots_is_below(path, bundle->roots[i]))
 			return bundle->roots[i];
 	return NULL;
 }
@@ -154,8 +144,8 @@ read_roots(struct arena *arena, struct bundle *bundle, struct diag *diag)
 			    "");
 		list[i] = trim_slashes(arena, roots->items[i]);
 		for (uint32_t k = 0; k < i; k++)
-			if (is_below(list[i], list[k]) ||
-			    is_below(list[k], list[i]))
+			if (roots_is_below(list[i], list[k]) ||
+			    roots_is_below(list[k], list[i]))
 				return refuse(diag, "roots overlap",
 				    arena_printf(arena, "\"%s\" and \"%s\"",
 				    list[k], list[i]));

@@ -19,9 +19,8 @@ roots_add(struct arena *arena, struct root_claims *claims, const char *path,
 
 /* -- Conflicts -- */
 
-/* Returns true if `inner` is at or below `outer`. */
-static bool
-is_below(const char *inner, const char *outer)
+bool
+roots_is_below(const char *inner, const char *outer)
 {
 	size_t len = strlen(outer);
 
@@ -33,7 +32,7 @@ static bool
 overlaps(const struct root_claim *a, const struct root_claim *b)
 {
 	return strcmp(a->bundle, b->bundle) != 0 &&
-	    (is_below(a->root, b->root) || is_below(b->root, a->root));
+	    (roots_is_below(a->root, b->root) || roots_is_below(b->root, a->root));
 }
 
 static void
@@ -50,7 +49,6 @@ static const char *
 join(struct arena *arena, struct names *names)
 {
 	struct buf text = { 0 };
-	const char *joined;
 
 	if (names->list.n > 0)
 		qsort(names->list.items, names->list.n,
@@ -58,9 +56,7 @@ join(struct arena *arena, struct names *names)
 	for (size_t i = 0; i < names->list.n; i++)
 		buf_printf(&text, "%s%s", i > 0 ? ", " : "",
 		    names->list.items[i]);
-	joined = arena_strdup(arena, buf_cstr(&text));
-	buf_fini(&text);
-	return joined;
+	return buf_move(arena, &text).p;
 }
 
 static const char *

@@ -13,6 +13,9 @@ struct root_claims {
 	VEC(struct root_claim) list;
 };
 
+/* Returns true if `inner` is at or below `outer`. Neither has leading or trailing slashes. */
+bool roots_is_below(const char *inner, const char *outer);
+
 /* Adds a bundle's roots to `claims`, borrowing the strings. */
 void roots_add(struct arena *arena, struct root_claims *claims,
     const char *path, const struct bundle *bundle);

@@ -19,25 +19,14 @@ static struct str
 join_path(struct exchange *x, const struct str *parts, size_t n)
 {
 	struct buf text = { 0 };
-	struct str ret;
 
 	for (size_t i = 0; i < n; i++) {
 		buf_add_byte(&text, '/');
-		for (size_t k = 0; k < parts[i].len; k++) {
-			unsigned char c = (unsigned char)parts[i].p[k];
-
-			if (c > 0x20 && c < 0x7f &&
-			    strchr("\"#%,/;<>?[\\]^`{|}", c) == NULL)
-				buf_add_byte(&text, (char)c);
-			else
-				buf_printf(&text, "%%%02X", c);
-		}
+		buf_add_percent_encoded(&text, parts[i], "!$&'()*+-.:=@_~");
 	}
 	if (n == 0)
 		buf_add_byte(&text, '/');
-	ret = str_from_c(arena_strdup(x->arena, buf_cstr(&text)));
-	buf_fini(&text);
-	return ret;
+	return buf_move(x->arena, &text);
 }
 
 static bool
@@ -426,24 +415,6 @@ get_string(const struct exchange *x, struct value operation, const char *name)
 	return v == NULL || v->tag != VALUE_STRING ? STR("") : value_str(*v);
 }
 
-/* Decodes the JSON Pointer escapes "~1" and "~0". */
-static struct str
-unescape_pointer(struct arena *arena, struct str part)
-{
-	char *out = arena_alloc(arena, part.len + 1);
-	size_t n = 0;
-
-	for (size_t i = 0; i < part.len; i++) {
-		bool escape = part.p[i] == '~' && i + 1 < part.len &&
-		    (part.p[i + 1] == '0' || part.p[i + 1] == '1');
-
-		out[n++] = !escape ? part.p[i] : part.p[i + 1] == '1' ? '/' :
-									'~';
-		i += escape;
-	}
-	return str_from(out, n);
-}
-
 static bool
 read_operation(struct exchange *x, struct value from, struct operation *ret)
 {
@@ -470,7 +441,7 @@ read_operation(struct exchange *x, struct value from, struct operation *ret)
 		return false;
 	}
 	for (size_t k = 0; k < ret->path.list.n; k++)
-		ret->path.list.items[k] = unescape_pointer(x->arena,
+		ret->path.list.items[k] = str_unescape_pointer(x->arena,
 		    ret->path.list.items[k]);
 	return true;
 }

@@ -28,16 +28,6 @@ part_is_number(struct str part, int64_t *ret)
 	return true;
 }
 
-static struct str
-move_to_arena(struct arena *arena, struct buf *text)
-{
-	struct str ret = str_from(arena_strndup(arena, text->data, text->len),
-	    text->len);
-
-	buf_fini(text);
-	return ret;
-}
-
 bool
 exchange_path_query(struct exchange *x, struct str path, struct str *ret,
     struct str *display_path)
@@ -81,9 +71,9 @@ exchange_path_query(struct exchange *x, struct str path, struct str *ret,
 		value_to_rego(value_string(part), &plain);
 		buf_add_byte(&plain, ']');
 	}
-	*ret = move_to_arena(x->arena, &query);
+	*ret = buf_move(x->arena, &query);
 	if (display_path != NULL)
-		*display_path = move_to_arena(x->arena, &plain);
+		*display_path = buf_move(x->arena, &plain);
 	buf_fini(&plain);
 	return true;
 }

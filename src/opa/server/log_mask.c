@@ -18,21 +18,9 @@ static struct str
 escaped(struct arena *arena, struct str part)
 {
 	struct buf out = { 0 };
-	struct str ret;
 
-	for (size_t i = 0; i < part.len; i++) {
-		unsigned char c = (unsigned char)part.p[i];
-
-		if ((c >= '0' && c <= '9') || (c >= 'A' && c <= 'Z') ||
-		    (c >= 'a' && c <= 'z') ||
-		    (c != '\0' && strchr("-_.~$&+=:@", c) != NULL))
-			buf_add_byte(&out, (char)c);
-		else
-			buf_printf(&out, "%%%02X", c);
-	}
-	ret = str_from(arena_strndup(arena, out.data, out.len), out.len);
-	buf_fini(&out);
-	return ret;
+	buf_add_percent_encoded(&out, part, "-_.~$&+=:@");
+	return buf_move(arena, &out);
 }
 
 static enum err
@@ -55,10 +43,7 @@ read_path(struct arena *arena, struct str path, struct mask *mask,
 		buf_printf(&display_path, "/" STR_FMT, STR_ARG(part));
 		rest = str_from(rest.p + len, rest.len - len);
 	}
-	mask->display_path = str_from(arena_strndup(arena, display_path.data,
-					  display_path.len),
-	    display_path.len);
-	buf_fini(&display_path);
+	mask->display_path = buf_move(arena, &display_path);
 	if (path.len == 0 || rest.len > 0)
 		return err_set(diag, ERR_INVAL, "\"" STR_FMT "\" is not a path "
 		    "such as /input/password", STR_ARG(path));

@@ -99,8 +99,7 @@ decimal_text(struct builtin_ctx *ctx, struct value v, int lo, int hi,
 		buf_printf(&out, "e%c%0*lld", point < 1 ? '-' : '+',
 		    exponent_digits, (long long)llabs(point - 1));
 	}
-	digits = str_from_c(arena_strdup(ctx->arena, buf_cstr(&out)));
-	buf_fini(&out);
+	digits = buf_move(ctx->arena, &out);
 	buf_fini(&d.digits);
 	return digits;
 }

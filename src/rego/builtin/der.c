@@ -239,14 +239,11 @@ struct value
 der_dotted(struct builtin_ctx *ctx, struct value arcs)
 {
 	struct buf text = { 0 };
-	char *copy;
 
 	for (uint32_t i = 0; i < arcs.len; i++)
 		buf_printf(&text, "%s%lld", i == 0 ? "" : ".",
 		    (long long)arcs.items[i].i);
-	copy = arena_strdup(ctx->arena, buf_cstr(&text));
-	buf_fini(&text);
-	return value_string_c(copy);
+	return value_string_c(buf_move(ctx->arena, &text).p);
 }
 
 /* -- strings -- */

@@ -10,23 +10,6 @@
 
 enum { PATH_SEGMENTS_MAX = JSON_DEPTH_MAX };
 
-/* Decodes ~1 and ~0 in a path segment. */
-static struct value
-unescape(struct arena *arena, struct str part)
-{
-	char *out = arena_alloc(arena, part.len + 1);
-	size_t i, n = 0;
-
-	for (i = 0; i < part.len; i++) {
-		out[n] = part.p[i];
-		if (part.p[i] == '~' && i + 1 < part.len &&
-		    (part.p[i + 1] == '0' || part.p[i + 1] == '1'))
-			out[n] = part.p[++i] == '1' ? '/' : '~';
-		n++;
-	}
-	return value_string(str_from(out, n));
-}
-
 /* Splits "/a/b" or "a/b" into segments. An empty string has none. */
 static enum builtin_status
 split_path(struct builtin_ctx *ctx, struct str s, struct value *ret)
@@ -54,8 +37,8 @@ split_path(struct builtin_ctx *ctx, struct str s, struct value *ret)
 	for (from = 0, i = 0; i <= s.len; i++) {
 		if (i < s.len && s.p[i] != '/')
 			continue;
-		items[n++] = unescape(ctx->arena,
-		    str_from(s.p + from, i - from));
+		items[n++] = value_string(str_unescape_pointer(ctx->arena,
+		    str_from(s.p + from, i - from)));
 		from = i + 1;
 	}
 	*ret = value_array(items, n);

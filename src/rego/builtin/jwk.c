@@ -480,9 +480,8 @@ jwk_read_public_key(struct arena *arena, struct value jwk)
 
 /* -- key sets -- */
 
-/* Prefixes the context's error message if `status` is BUILTIN_ERROR. */
-static enum builtin_status
-wrap_error(struct builtin_ctx *ctx, const char *prefix, enum builtin_status status)
+enum builtin_status
+token_wrap_error(struct builtin_ctx *ctx, const char *prefix, enum builtin_status status)
 {
 	struct diag inner = ctx->diag;
 
@@ -502,7 +501,7 @@ token_keys_read(struct builtin_ctx *ctx, struct str json,
 
 	status = builtin_read_json(ctx, json, &root);
 	if (status != BUILTIN_OK)
-		return wrap_error(ctx, "jwk.Parse: failed to parse sole key: "
+		return token_wrap_error(ctx, "jwk.Parse: failed to parse sole key: "
 		    "jwk.ParseKey: jwk.Parse: failed to probe data: probe: "
 		    "failed to unmarshal data", status);
 	list = root.tag == VALUE_OBJECT ? value_object_get_c(root, "keys") :
@@ -523,7 +522,7 @@ token_keys_read(struct builtin_ctx *ctx, struct str json,
 		return BUILTIN_OK;
 	}
 	token_keys_free(keys);
-	return wrap_error(ctx, list == NULL ? "jwk.Parse: failed to parse sole "
+	return token_wrap_error(ctx, list == NULL ? "jwk.Parse: failed to parse sole "
 	    "key: jwk.ParseKey" : arena_printf(ctx->arena, "jwk.Parse: failed "
 	    "to unmarshal JWK set: failed to decode key #%zu in \"keys\": "
 	    "jwk.ParseKey", i - 1), status);
@@ -543,7 +542,7 @@ check_pem(struct builtin_ctx *ctx, bool is_certificate, struct der in,
 		status = certificate_read(ctx, &in, &cert);
 		if (status == BUILTIN_OK && in.len > 0)
 			status = builtin_fail(ctx, "x509: trailing data");
-		return wrap_error(ctx, "failed to parse a PEM certificate",
+		return token_wrap_error(ctx, "failed to parse a PEM certificate",
 		    status);
 	}
 	if (!der_next_is(in, DER_SEQUENCE))
@@ -554,7 +553,7 @@ check_pem(struct builtin_ctx *ctx, bool is_certificate, struct der in,
 	    EVP_PKEY_get_base_id(key) != EVP_PKEY_X25519)))
 		status = builtin_fail(ctx,
 		    "x509: unknown public key algorithm");
-	return wrap_error(ctx, "failed to parse a PEM public key", status);
+	return token_wrap_error(ctx, "failed to parse a PEM public key", status);
 }
 
 /* Reads the key of a certificate or public key block, which must end the text. */
@@ -646,7 +645,7 @@ token_keys_find(struct builtin_ctx *ctx, struct str text,
 		status = read_pem(ctx, &pem, &keys);
 		buf_fini(&pem.bytes);
 	} else {
-		status = wrap_error(ctx, "failed to parse a JWK key (set): "
+		status = token_wrap_error(ctx, "failed to parse a JWK key (set): "
 		    "jwk.ParseString: failed to parse string",
 		    token_keys_read(ctx, text, &keys));
 		if (status == BUILTIN_OK)

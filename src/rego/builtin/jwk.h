@@ -30,6 +30,10 @@ enum builtin_status token_keys_find(struct builtin_ctx *ctx, struct str text,
 enum builtin_status token_keys_read(struct builtin_ctx *ctx, struct str json,
     struct token_keys **ret);
 
+/* Prefixes the context's error message if `status` is BUILTIN_ERROR, and returns `status`. */
+enum builtin_status token_wrap_error(struct builtin_ctx *ctx, const char *prefix,
+    enum builtin_status status);
+
 /* Frees a key set. Accepts NULL. */
 void token_keys_free(struct token_keys *keys);
 

@@ -18,16 +18,6 @@ struct token {
 	bool critical; /* "crit" lists an unsupported field */
 };
 
-/* Prefixes the context's error message if `status` is BUILTIN_ERROR. */
-static enum builtin_status
-wrap_error(struct builtin_ctx *ctx, const char *prefix, enum builtin_status status)
-{
-	struct diag inner = ctx->diag;
-
-	return status != BUILTIN_ERROR ? status :
-	    builtin_fail(ctx, "%s: %s", prefix, inner.text);
-}
-
 /* -- decoding -- */
 
 static enum builtin_status
@@ -81,7 +71,7 @@ read_object(struct builtin_ctx *ctx, struct str json, struct value *ret)
 {
 	enum builtin_status status;
 
-	status = wrap_error(ctx, "invalid JSON", builtin_read_json(ctx, json, ret));
+	status = token_wrap_error(ctx, "invalid JSON", builtin_read_json(ctx, json, ret));
 	if (status == BUILTIN_OK && ret->tag != VALUE_OBJECT)
 		return builtin_fail(ctx, "decoded JSON type was not an Object");
 	return status;
@@ -93,10 +83,10 @@ decode_header(struct builtin_ctx *ctx, struct token *token)
 	enum builtin_status status;
 	struct str json;
 
-	status = wrap_error(ctx, "JWT header had invalid encoding",
+	status = token_wrap_error(ctx, "JWT header had invalid encoding",
 	    decode(ctx, token->header, &json));
 	if (status == BUILTIN_OK)
-		status = wrap_error(ctx, "bad JWT header",
+		status = token_wrap_error(ctx, "bad JWT header",
 		    read_object(ctx, json, &token->fields));
 	if (status == BUILTIN_OK &&
 	    value_object_get_c(token->fields, "enc") != NULL)
@@ -109,7 +99,7 @@ static enum builtin_status
 decode_payload(struct builtin_ctx *ctx, const struct token *token,
     struct str *ret)
 {
-	return wrap_error(ctx, "JWT payload had invalid encoding",
+	return token_wrap_error(ctx, "JWT payload had invalid encoding",
 	    decode(ctx, token->payload, ret));
 }
 
@@ -219,7 +209,7 @@ builtin_io_jwt_decode(struct builtin_ctx *ctx, const struct value *args,
 	parts[0] = token.fields;
 	status = read_object(ctx, payload, &parts[1]);
 	if (status == BUILTIN_OK)
-		status = wrap_error(ctx, "JWT signature had invalid encoding",
+		status = token_wrap_error(ctx, "JWT signature had invalid encoding",
 		    decode(ctx, token.signature, &signature));
 	if (status != BUILTIN_OK)
 		return status;

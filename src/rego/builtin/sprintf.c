@@ -61,9 +61,7 @@ format_arg_from_value(struct builtin_ctx *ctx, struct value v)
 		return arg;
 	}
 	value_to_rego(v, &text);
-	arg.s = str_from(arena_memdup(ctx->arena, buf_cstr(&text), text.len),
-	    text.len);
-	buf_fini(&text);
+	arg.s = buf_move(ctx->arena, &text);
 	return arg;
 }
 

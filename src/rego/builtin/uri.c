@@ -99,13 +99,15 @@ unescape(struct uri *u, struct str s, enum part part, struct buf *out)
 	return true;
 }
 
+#define PATH_PUNCTUATION "-_.~$&+,/:;=@"
+
 /* Returns true if Go leaves the byte unescaped in a path. */
 static bool
 path_byte(unsigned char c)
 {
 	return (c >= '0' && c <= '9') || (c >= 'A' && c <= 'Z') ||
 	    (c >= 'a' && c <= 'z') ||
-	    (c != '\0' && strchr("-_.~$&+,/:;=@", c) != NULL);
+	    (c != '\0' && strchr(PATH_PUNCTUATION, c) != NULL);
 }
 
 /* Returns true if `raw` is Go's default encoding of its decoded path. */
@@ -387,14 +389,7 @@ raw_encoding(struct builtin_ctx *ctx, struct str raw, const struct buf *read,
 	struct buf canonical = { 0 };
 	bool same;
 
-	for (size_t i = 0; i < read->len; i++) {
-		unsigned char c = (unsigned char)read->data[i];
-
-		if (path_byte(c) || (c != '\0' && strchr(plain, c) != NULL))
-			buf_add_byte(&canonical, (char)c);
-		else
-			buf_printf(&canonical, "%%%02X", c);
-	}
+	buf_add_percent_encoded(&canonical, buf_str(read), plain);
 	same = str_eq(buf_str(&canonical), raw);
 	buf_fini(&canonical);
 	return same ? value_string_c("") : value_string(str_from(
@@ -424,9 +419,9 @@ uri_object(struct builtin_ctx *ctx, struct str s, struct value *ret,
 		record_set(&record, "User",
 		    u.has_user ? value_object_from(NULL, 0) : VALUE_NIL);
 		record_set(&record, "RawPath",
-		    raw_encoding(ctx, u.raw_path, &u.path, ""));
+		    raw_encoding(ctx, u.raw_path, &u.path, PATH_PUNCTUATION));
 		record_set(&record, "RawFragment",
-		    raw_encoding(ctx, u.raw_fragment, &u.fragment, "?"));
+		    raw_encoding(ctx, u.raw_fragment, &u.fragment, PATH_PUNCTUATION "?"));
 		record_set(&record, "ForceQuery", value_bool(force_query));
 		record_set(&record, "OmitHost", value_bool(u.scheme.len > 0 &&
 		    !u.has_authority && u.path.len > 0));
@@ -452,18 +447,10 @@ is_valid_path(struct str raw)
 static void
 add_path(const struct uri *u, struct buf *out)
 {
-	if (is_valid_path(u->raw_path)) {
+	if (is_valid_path(u->raw_path))
 		buf_add_str(out, u->raw_path);
-		return;
-	}
-	for (size_t i = 0; i < u->path.len; i++) {
-		unsigned char byte = (unsigned char)u->path.data[i];
-
-		if (path_byte(byte))
-			buf_add_byte(out, (char)byte);
-		else
-			buf_printf(out, "%%%02X", byte);
-	}
+	else
+		buf_add_percent_encoded(out, buf_str(&u->path), PATH_PUNCTUATION);
 }
 
 bool

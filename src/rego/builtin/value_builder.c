@@ -26,14 +26,5 @@ record_set(struct record *record, const char *name, struct value v)
 void
 list_add(struct builtin_ctx *ctx, struct list *list, struct value v)
 {
-	struct value *grown;
-
-	if (list->n == list->max) {
-		list->max = MAX(8, 2 * list->max);
-		grown = arena_array(ctx->arena, list->max, sizeof(*grown));
-		if (list->n > 0)
-			memcpy(grown, list->items, list->n * sizeof(*grown));
-		list->items = grown;
-	}
-	list->items[list->n++] = v;
+	avec_push(ctx->arena, list, v);
 }

@@ -26,7 +26,7 @@ record_value(const struct record *record)
 /* A growable array in the evaluation's arena. */
 struct list {
 	struct value *items;
-	size_t n, max;
+	size_t n, cap;
 };
 
 /* Appends a value. */

@@ -264,12 +264,9 @@ static struct value
 jwk_bytes(struct builtin_ctx *ctx, struct der bytes)
 {
 	struct buf text = { 0 };
-	char *copy;
 
 	jws_encode(str_from((const char *)bytes.p, bytes.len), &text);
-	copy = arena_strdup(ctx->arena, buf_cstr(&text));
-	buf_fini(&text);
-	return value_string_c(copy);
+	return value_string_c(buf_move(ctx->arena, &text).p);
 }
 
 static enum builtin_status

@@ -269,9 +269,7 @@ add_string(struct writer *w, struct str s, size_t indent)
 		return;
 	if (str_find(s, STR("\xc2\x85"), 0) >= 0) {
 		fold_lines(s, &folded);
-		s = str_from(arena_memdup(w->ctx->arena, folded.data,
-		    folded.len), folded.len);
-		buf_fini(&folded);
+		s = buf_move(w->ctx->arena, &folded);
 	}
 	t = analyze_scalar(s);
 	if (has_control(s)) {

@@ -15,12 +15,9 @@ static struct str
 path_key(struct arena *arena, const struct ast_list *path, size_t n)
 {
 	struct buf key = { 0 };
-	struct str copy;
 
 	print_key(&(struct ast_list){ path->items, n }, &key);
-	copy = str_from(arena_strndup(arena, key.data, key.len), key.len);
-	buf_fini(&key);
-	return copy;
+	return buf_move(arena, &key);
 }
 
 static int

@@ -428,24 +428,18 @@ const char *
 list_text(struct compiler *c, const struct ast_list *ref, size_t n)
 {
 	struct buf out = { 0 };
-	const char *text;
 
 	write_ref(c, &out, ref, n);
-	text = arena_strndup(c->arena, buf_str(&out).p, out.len);
-	buf_fini(&out);
-	return text;
+	return buf_move(c->arena, &out).p;
 }
 
 const char *
 ref_text(struct compiler *c, const struct ast_term *term)
 {
 	struct buf out = { 0 };
-	const char *text;
 
 	write_term(c, &out, term);
-	text = arena_strndup(c->arena, buf_str(&out).p, out.len);
-	buf_fini(&out);
-	return text;
+	return buf_move(c->arena, &out).p;
 }
 
 struct str

@@ -305,7 +305,6 @@ static const char *
 custom_builtin_type(struct arena *arena, const struct rego_builtin *own)
 {
 	struct buf type = { 0 };
-	const char *copy;
 
 	if (own->type != NULL)
 		return arena_strdup(arena, own->type);
@@ -313,9 +312,7 @@ custom_builtin_type(struct arena *arena, const struct rego_builtin *own)
 	for (unsigned i = 0; i < own->arity; i++)
 		buf_add_c(&type, i == 0 ? "any" : ", any");
 	buf_add_c(&type, ") any");
-	copy = arena_strndup(arena, type.data, type.len);
-	buf_fini(&type);
-	return copy;
+	return buf_move(arena, &type).p;
 }
 
 /* Converts the custom builtins to builtin table rows. */

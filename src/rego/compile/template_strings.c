@@ -167,9 +167,7 @@ rewrite_constant(struct compiler *c, struct ast_term *term)
 			value_to_rego(v, &text);
 	}
 	term->kind = TERM_SCALAR;
-	term->scalar = value_string(str_from(arena_strndup(c->arena,
-	    buf_cstr(&text), text.len), text.len));
-	buf_fini(&text);
+	term->scalar = value_string(buf_move(c->arena, &text));
 	return true;
 }
 

@@ -298,10 +298,7 @@ relaxed_rules(struct typing *t, const struct ast_term *target, bool function)
 	tree = type_tree_new(t->arena);
 	rules = graph_affected(t->c, t->c->scratch, &target->list, &n);
 	relax(t, tree, rules, n, function ? target : NULL);
-	(void)map_put(&t->relaxed,
-	    str_from(arena_strndup(t->arena, key.data, key.len), key.len),
-	    tree);
-	buf_fini(&key);
+	(void)map_put(&t->relaxed, buf_move(t->arena, &key), tree);
 	return tree->children.n == 0 ? NULL : tree;
 }
 

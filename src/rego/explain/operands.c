@@ -56,8 +56,7 @@ part_text(struct arena *arena, const struct ast_term *term)
 	if (!source_is_else(ret))
 		return ret;
 	print_term(term, &text);
-	ret = str_from(arena_strndup(arena, text.data, text.len), text.len);
-	buf_fini(&text);
+	ret = buf_move(arena, &text);
 	return ret;
 }
 

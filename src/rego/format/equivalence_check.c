@@ -108,9 +108,7 @@ normalize_term(struct ast_visitor *visitor, struct ast_term *term)
 			continue;
 		value_to_rego(part->term->scalar, &text);
 		part->term = ast_new_term(arena, TERM_SCALAR);
-		part->term->scalar = value_string(str_from(
-		    arena_strndup(arena, text.data, text.len), text.len));
-		buf_fini(&text);
+		part->term->scalar = value_string(buf_move(arena, &text));
 	}
 	return false;
 }

@@ -128,7 +128,7 @@ struct value gql_strip_positions(struct builtin_ctx *ctx, struct value v);
 /* A growable array of types. */
 struct gql_types {
 	struct gql_type **items;
-	size_t n, max;
+	size_t n, cap;
 };
 
 /* A type merged with its extensions. */

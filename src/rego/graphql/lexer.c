@@ -180,16 +180,6 @@ add_escape(struct gql_lexer *l, struct buf *out)
 	return true;
 }
 
-static struct str
-move_to_arena(struct gql_lexer *l, struct buf *text)
-{
-	struct str ret = str_from(arena_memdup(l->ctx->arena,
-	    buf_str(text).p, text->len), text->len);
-
-	buf_fini(text);
-	return ret;
-}
-
 static struct gql_token
 read_string(struct gql_lexer *l)
 {
@@ -204,7 +194,7 @@ read_string(struct gql_lexer *l)
 
 		if (c == '"') {
 			step(l, 1);
-			return token(l, GQL_STRING, move_to_arena(l, &text), runes);
+			return token(l, GQL_STRING, buf_move(l->ctx->arena, &text), runes);
 		}
 		if (c < ' ' && c != '\t')
 			break;
@@ -274,7 +264,7 @@ trim_block(struct gql_lexer *l, struct buf *raw)
 	}
 	out.len = end;
 	buf_fini(raw);
-	return move_to_arena(l, &out);
+	return buf_move(l->ctx->arena, &out);
 }
 
 static struct gql_token

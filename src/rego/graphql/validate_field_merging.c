@@ -15,7 +15,7 @@ enum { PAIR_WORK = 32 };
 
 struct fields {
 	struct selected_field *items;
-	size_t n, max;
+	size_t n, cap;
 };
 
 /* A selected field, with the data for pairwise comparisons computed once. */
@@ -31,16 +31,7 @@ struct selected_field {
 static void
 add(struct gql_check *c, struct fields *fields, struct selected_field field)
 {
-	struct selected_field *grown;
-
-	if (fields->n == fields->max) {
-		fields->max = MAX(8, 2 * fields->max);
-		grown = arena_array(c->ctx->arena, fields->max, sizeof(*grown));
-		if (fields->n > 0)
-			memcpy(grown, fields->items, fields->n * sizeof(*grown));
-		fields->items = grown;
-	}
-	fields->items[fields->n++] = field;
+	avec_push(c->ctx->arena, fields, field);
 }
 
 static bool
@@ -106,9 +97,7 @@ select_field(struct gql_check *c, const struct gql_type *parent,
 		ret.name = ret.field;
 	ret.definition = gql_find_field(c, parent, ret.field);
 	write_values(c, gql_get(node, "Arguments"), &text);
-	ret.arguments = str_from(arena_strndup(c->ctx->arena, text.data, text.len),
-	    text.len);
-	buf_fini(&text);
+	ret.arguments = buf_move(c->ctx->arena, &text);
 	return ret;
 }
 

@@ -225,16 +225,7 @@ fail(struct gql_schema *s, struct value position, const char *fmt, ...)
 static void
 add_type(struct gql_schema *s, struct gql_types *to, struct gql_type *type)
 {
-	struct gql_type **grown;
-
-	if (to->n == to->max) {
-		to->max = MAX(8, 2 * to->max);
-		grown = arena_array(s->ctx->arena, to->max, sizeof(*grown));
-		if (to->n > 0)
-			memcpy(grown, to->items, to->n * sizeof(*grown));
-		to->items = grown;
-	}
-	to->items[to->n++] = type;
+	avec_push(s->ctx->arena, to, type);
 }
 
 static void

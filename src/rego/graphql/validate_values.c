@@ -57,12 +57,9 @@ static const char *
 value_text(struct gql_check *c, struct value v)
 {
 	struct buf out = { 0 };
-	const char *text;
 
 	print_value(v, &out);
-	text = arena_strdup(c->ctx->arena, buf_cstr(&out));
-	buf_fini(&out);
-	return text;
+	return buf_move(c->ctx->arena, &out).p;
 }
 
 /* -- variables ------------------------------------------------------------- */

@@ -74,12 +74,6 @@ cache_free(struct cache *cache)
 	mem_free(cache);
 }
 
-static struct str
-copy_text(struct arena *arena, struct str s)
-{
-	return str_from(arena_strndup(arena, s.p, s.len), s.len);
-}
-
 static struct rego_reply
 copy_reply(struct arena *arena, const struct rego_reply *reply)
 {
@@ -87,14 +81,14 @@ copy_reply(struct arena *arena, const struct rego_reply *reply)
 	    sizeof(*headers));
 
 	for (size_t i = 0; i < reply->n_headers; i++)
-		headers[i] = (struct rego_header){ copy_text(arena,
+		headers[i] = (struct rego_header){ str_copy(arena,
 						       reply->headers[i].name),
-			copy_text(arena, reply->headers[i].value) };
+			str_copy(arena, reply->headers[i].value) };
 	return (struct rego_reply){ .status = reply->status,
-		.reason = copy_text(arena, reply->reason),
+		.reason = str_copy(arena, reply->reason),
 		.headers = headers,
 		.n_headers = reply->n_headers,
-		.body = copy_text(arena, reply->body) };
+		.body = str_copy(arena, reply->body) };
 }
 
 /* Copies the cached response into `arena`. Returns false on a miss or if the
@@ -125,7 +119,7 @@ store(struct cache *cache, struct str key, const struct rego_reply *reply,
 	struct cache_entry *cached = arena_alloc(arena, sizeof(*cached));
 
 	*cached = (struct cache_entry){ .arena = arena,
-		.key = copy_text(arena, key),
+		.key = str_copy(arena, key),
 		.reply = copy_reply(arena, reply),
 		.expires_ns = until_ns };
 	cached->bytes = arena_bytes(arena);

@@ -202,10 +202,7 @@ read_certificates(struct arena *arena, struct value from, struct request *ret,
 		    key.len > 0)
 			ret->certificate = certificate, ret->key = key;
 	}
-	ret->authorities = str_from(arena_strndup(arena, buf_str(&all).p,
-					all.len),
-	    all.len);
-	buf_fini(&all);
+	ret->authorities = buf_move(arena, &all);
 	if (e == OK &&
 	    (ret->authorities.len > PEM_MAX || ret->certificate.len > PEM_MAX ||
 		ret->key.len > PEM_MAX))
@@ -322,9 +319,7 @@ read_body(struct arena *arena, struct value from, struct request *ret,
 	if (!arena_fits(arena, value_total_size(*body) * sizeof(*body)))
 		return err_set(diag, ERR_LIMIT, "the body is too large");
 	value_to_json(*body, JSON_HTML_ESCAPE, &text);
-	ret->body = str_from(arena_strndup(arena, text.data, text.len),
-	    text.len);
-	buf_fini(&text);
+	ret->body = buf_move(arena, &text);
 	return OK;
 }
 

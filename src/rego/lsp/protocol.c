@@ -99,16 +99,8 @@ const char *
 lsp_uri(struct arena *arena, const char *path)
 {
 	struct buf uri = { 0 };
-	const char *ret;
 
 	buf_add_c(&uri, "file://");
-	for (const char *p = path; *p != '\0'; p++)
-		if (ascii_is_digit(*p) || strchr("/-._~", *p) != NULL ||
-		    ((*p | 0x20) >= 'a' && (*p | 0x20) <= 'z'))
-			buf_add_byte(&uri, *p);
-		else
-			buf_printf(&uri, "%%%02X", (unsigned char)*p);
-	ret = arena_strndup(arena, uri.data, uri.len);
-	buf_fini(&uri);
-	return ret;
+	buf_add_percent_encoded(&uri, str_from_c(path), "/-._~");
+	return buf_move(arena, &uri).p;
 }

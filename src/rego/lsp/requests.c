@@ -155,10 +155,7 @@ lsp_hover(struct lsp *lsp, struct value params, const char **error)
 		show_source(lsp, defined, &text);
 	if (text.len == 0)
 		return VALUE_NIL;
-	ret = value_string(str_from(arena_strndup(lsp->arena, text.data,
-					text.len),
-	    text.len));
-	buf_fini(&text);
+	ret = value_string(buf_move(lsp->arena, &text));
 	return LSP_OBJECT(lsp->arena,
 	    LSP_FIELD("contents",
 		LSP_OBJECT(lsp->arena,
@@ -239,7 +236,6 @@ apply_rename(struct lsp *lsp, const struct rego_source *source, struct str key,
     struct str name)
 {
 	struct buf text = { 0 };
-	struct str ret;
 	size_t from = 0;
 
 	for (size_t i = 0; i < lsp->symbols.list.n; i++) {
@@ -253,9 +249,7 @@ apply_rename(struct lsp *lsp, const struct rego_source *source, struct str key,
 		from = at->offset + at->len;
 	}
 	buf_add(&text, source->text.p + from, source->text.len - from);
-	ret = str_from(arena_strndup(lsp->arena, text.data, text.len), text.len);
-	buf_fini(&text);
-	return ret;
+	return buf_move(lsp->arena, &text);
 }
 
 /* Returns true if the new name would collide with or be shadowed by another

@@ -29,7 +29,6 @@ static struct str
 path_with(struct arena *arena, struct str path, struct str part)
 {
 	struct buf text = { 0 };
-	struct str ret;
 
 	buf_add_str(&text, path);
 	if (print_is_name(part)) {
@@ -40,9 +39,7 @@ path_with(struct arena *arena, struct str path, struct str part)
 		value_to_rego(value_string(part), &text);
 		buf_add_byte(&text, ']');
 	}
-	ret = str_from(arena_strndup(arena, text.data, text.len), text.len);
-	buf_fini(&text);
-	return ret;
+	return buf_move(arena, &text);
 }
 
 static bool

@@ -327,9 +327,7 @@ edit_rule(struct partial *p, const struct ast_rule *rule,
 		return;
 	partial_write(p, &cases, &text);
 	partial_fix_escapes(&text);
-	edit.text = str_from(arena_strndup(p->arena, text.data, text.len),
-	    text.len);
-	buf_fini(&text);
+	edit.text = buf_move(p->arena, &text);
 	avec_push(p->arena, &ret->list, edit);
 }
 

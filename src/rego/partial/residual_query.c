@@ -588,8 +588,7 @@ write_query(struct residual *r, const struct ast_body *body)
 
 	partial_write_body(body, "", &text);
 	partial_fix_escapes(&text);
-	copy = str_from(arena_strndup(arena, text.data, text.len), text.len);
-	buf_fini(&text);
+	copy = buf_move(arena, &text);
 	if (var_set_has(&r->written, copy))
 		return;
 	(void)var_set_add(arena, &r->written, copy);

@@ -402,9 +402,7 @@ record_with_target(struct ast_visitor *visitor, struct ast_with *with)
 		return false;
 	}
 	print_term(target, &name);
-	var_set_add(p->arena, &p->replaced,
-	    str_from(arena_strndup(p->arena, name.data, name.len), name.len));
-	buf_fini(&name);
+	var_set_add(p->arena, &p->replaced, buf_move(p->arena, &name));
 	return false;
 }
 

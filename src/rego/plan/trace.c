@@ -50,9 +50,7 @@ rename_expr(struct ast_visitor *visitor, struct ast_expr *expr)
 	buf_add_c(&out, expr->call.n > 1 ? ")" : "()");
 	text = arena_zalloc(p->arena, sizeof(*text));
 	text->kind = TERM_VAR;
-	text->var = str_from(arena_strndup(p->arena, out.data, out.len),
-	    out.len);
-	buf_fini(&out);
+	text->var = buf_move(p->arena, &out);
 	expr->kind = EXPR_TERM;
 	expr->term = text;
 	ast_walk_withs(visitor, expr);
@@ -66,13 +64,10 @@ copy_text(struct planner *p, struct ast_body copy)
 	struct ast_visitor visitor = { .term = rename_term,
 		.expr = rename_expr, .ctx = p };
 	struct buf text = { 0 };
-	struct str ret;
 
 	ast_walk_body(&visitor, &copy);
 	print_body(&copy, &text);
-	ret = str_from(arena_strndup(p->arena, text.data, text.len), text.len);
-	buf_fini(&text);
-	return ret;
+	return buf_move(p->arena, &text);
 }
 
 static struct str
@@ -221,15 +216,12 @@ rule_text(struct planner *p, const struct ast_rule *rule)
 {
 	struct ast_list path = rule->path;
 	struct buf text = { 0 };
-	struct str ret;
 
 	for (size_t i = 1; i < path.n; i++)
 		if (path.items[i]->kind != TERM_SCALAR)
 			path.n = i;
 	plan_print_path(&path, 0, &text);
-	ret = str_from(arena_strndup(p->arena, text.data, text.len), text.len);
-	buf_fini(&text);
-	return ret;
+	return buf_move(p->arena, &text);
 }
 
 static struct ir_mark *
@@ -315,9 +307,7 @@ trace_every(struct planner *p, const struct ast_expr *expr, ir_operand domain,
 	buf_add_c(&text, "] = ");
 	buf_add_str(&text, display_name(p, every->value->kind == TERM_VAR ?
 	    every->value->var : STR("_")));
-	mark->generator = str_from(arena_strndup(p->arena, text.data,
-	    text.len), text.len);
-	buf_fini(&text);
+	mark->generator = buf_move(p->arena, &text);
 	stmt = emit_mark(p, mark);
 	stmt->a = domain;
 	stmt->target = key;

@@ -419,9 +419,7 @@ add_glob(struct indexer *ix, const struct ast_list *call)
 			buf_add_str(&delimiters, value_str(list.items[i]));
 	if (list.len == 0)
 		buf_add_byte(&delimiters, '.');
-	condition.text = str_from(arena_strndup(ix->p->arena, delimiters.data,
-	    delimiters.len), delimiters.len);
-	buf_fini(&delimiters);
+	condition.text = buf_move(ix->p->arena, &delimiters);
 	for (size_t at = 0; index_next_part(value_str(pattern), condition.text,
 	    &at, &part);) {
 		if (!str_eq_c(part, "*") && !is_plain(part))

@@ -194,9 +194,7 @@ find_prefix(struct regex *regex)
 		inst = &regex->insts[inst->out];
 	}
 	regex->literal = inst->op == INST_MATCH;
-	regex->prefix = str_from(arena_memdup(regex->arena,
-	    buf_str(&prefix).p, prefix.len), prefix.len);
-	buf_fini(&prefix);
+	regex->prefix = buf_move(regex->arena, &prefix);
 }
 
 bool

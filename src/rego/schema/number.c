@@ -52,17 +52,13 @@ struct value
 schema_canonical(struct builtin_ctx *ctx, struct value v)
 {
 	struct buf out = { 0 };
-	struct value text;
 
 	value_to_json(as_doubles(ctx, v), JSON_HTML_ESCAPE, &out);
 	if (!arena_room(ctx->arena, out.len)) {
 		buf_fini(&out);
 		return value_string_c(""); /* the next budget check halts */
 	}
-	text = value_string(str_from(arena_memdup(ctx->arena,
-	    buf_str(&out).p, out.len), out.len));
-	buf_fini(&out);
-	return text;
+	return value_string(buf_move(ctx->arena, &out));
 }
 
 /* -- multiples ------------------------------------------------------------- */

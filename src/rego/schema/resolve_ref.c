@@ -135,16 +135,6 @@ add_path(struct buf *out, struct str path)
 	}
 }
 
-static struct str
-move_to_arena(struct builtin_ctx *ctx, struct buf *buf)
-{
-	struct str s = str_from(arena_memdup(ctx->arena, buf_str(buf).p,
-	    buf->len), buf->len);
-
-	buf_fini(buf);
-	return s;
-}
-
 /* Resolves `ref` against `base` and drops an empty fragment. */
 static struct str
 absolute(struct builtin_ctx *ctx, struct str base, struct str ref)
@@ -180,7 +170,7 @@ absolute(struct builtin_ctx *ctx, struct str base, struct str ref)
 		buf_add_byte(&out, '#');
 		buf_add_str(&out, frag);
 	}
-	return move_to_arena(ctx, &out);
+	return buf_move(ctx->arena, &out);
 }
 
 /* -- documents ------------------------------------------------------------- */
@@ -349,7 +339,7 @@ unescaped(struct builtin_ctx *ctx, struct str s)
 			buf_add_byte(&out, s.p[i]);
 		}
 	}
-	return move_to_arena(ctx, &out);
+	return buf_move(ctx->arena, &out);
 }
 
 /* Decodes a pointer segment: ~1 is '/' and ~0 is '~'. */
@@ -369,7 +359,7 @@ step_key(struct builtin_ctx *ctx, struct str step)
 		}
 		buf_add_byte(&out, c);
 	}
-	return value_string(move_to_arena(ctx, &out));
+	return value_string(buf_move(ctx->arena, &out));
 }
 
 static bool

@@ -259,12 +259,9 @@ path_key(struct arena *arena, const struct ast_list *path)
 {
 	struct ast_term ref = ast_ref_from_list(*path);
 	struct buf text = { 0 };
-	struct str key;
 
 	print_term(&ref, &text);
-	key = str_from(arena_strndup(arena, text.data, text.len), text.len);
-	buf_fini(&text);
-	return key;
+	return buf_move(arena, &text);
 }
 
 /* Assigns a rule its annotations: all document-scoped ones of its path, and the
@@ -439,10 +436,7 @@ annotation_path(struct arena *arena, const struct ast_list *path, size_t from)
 			continue;
 		}
 		print_term(part, &text);
-		items[n++] = value_string(str_from(arena_strndup(arena,
-						       text.data, text.len),
-		    text.len));
-		buf_fini(&text);
+		items[n++] = value_string(buf_move(arena, &text));
 	}
 	return value_array(items, n);
 }

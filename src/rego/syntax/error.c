@@ -51,8 +51,7 @@ rego_error_add(struct rego_errors *errors, enum rego_code code,
 	va_start(ap, fmt);
 	buf_vprintf(&text, fmt, ap);
 	va_end(ap);
-	error.text = arena_strndup(errors->arena, text.data, text.len);
-	buf_fini(&text);
+	error.text = buf_move(errors->arena, &text).p;
 	avec_push(errors->arena, &errors->list, error);
 }
 

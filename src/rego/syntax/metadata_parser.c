@@ -260,8 +260,7 @@ invalid_definition(struct reader *r, const char *field, struct value v,
 	buf_printf(&text, "invalid %s definition ", field);
 	go_print(v, &text);
 	buf_printf(&text, ": %s", reason);
-	r->error = arena_strndup(r->arena, text.data, text.len);
-	buf_fini(&text);
+	r->error = buf_move(r->arena, &text).p;
 	return ERR_SYNTAX;
 }
 
@@ -424,8 +423,7 @@ read_term(struct reader *r, struct str text, const char **ret_error)
 	if (parse_term_text(r->arena, text, &term, &errors) == OK)
 		return term;
 	rego_errors_format(&errors, &out);
-	*ret_error = arena_strndup(r->arena, out.data, out.len);
-	buf_fini(&out);
+	*ret_error = buf_move(r->arena, &out).p;
 	return NULL;
 }
 
@@ -646,8 +644,7 @@ yaml_error(struct reader *r, const char *error, const char **ret_error,
 	buf_add_c(&text, error);
 	for (size_t i = 0; i < r->n_rest; i++)
 		add_hint(&r->rest[i], &text);
-	*ret_error = arena_strndup(r->arena, text.data, text.len);
-	buf_fini(&text);
+	*ret_error = buf_move(r->arena, &text).p;
 }
 
 static enum err

@@ -149,26 +149,6 @@ unescape(struct str s, bool braces, struct buf *out)
 	return true;
 }
 
-struct str
-parse_utf8(struct parser *p, struct str s)
-{
-	struct buf out = { 0 };
-	char utf8[UTF8_MAX];
-	size_t i = 0;
-
-	if (utf8_valid(s))
-		return s;
-	while (i < s.len) {
-		uint32_t rune;
-
-		i += utf8_decode(s.p + i, s.len - i, &rune);
-		buf_add(&out, utf8, utf8_encode(rune, utf8));
-	}
-	s = str_from(arena_strndup(p->arena, out.data, out.len), out.len);
-	buf_fini(&out);
-	return s;
-}
-
 bool
 parse_escapes(struct parser *p, struct str inner, bool braces, struct str *ret)
 {
@@ -176,12 +156,12 @@ parse_escapes(struct parser *p, struct str inner, bool braces, struct str *ret)
 	bool ok;
 
 	if (memchr(inner.p, '\\', inner.len) == NULL) {
-		*ret = parse_utf8(p, inner);
+		*ret = utf8_to_valid(p->arena, inner);
 		return true;
 	}
 	ok = unescape(inner, braces, &out);
 	if (ok)
-		*ret = parse_utf8(p, str_from(arena_strndup(p->arena,
+		*ret = utf8_to_valid(p->arena, str_from(arena_strndup(p->arena,
 		    out.data, out.len), out.len));
 	buf_fini(&out);
 	return ok;
@@ -195,7 +175,7 @@ parse_string(struct parser *p)
 	struct ast_term *term;
 
 	if (lit.p[0] == '`') {
-		term = term_string(p, parse_utf8(p, inner), loc);
+		term = term_string(p, utf8_to_valid(p->arena, inner), loc);
 		term->is_raw = true;
 		return term;
 	}

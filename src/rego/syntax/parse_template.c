@@ -25,7 +25,7 @@ unescape_braces(struct parser *p, struct str inner)
 			continue;
 		out[n++] = inner.p[i];
 	}
-	return parse_utf8(p, str_from(out, n));
+	return utf8_to_valid(p->arena, str_from(out, n));
 }
 
 /* Extracts the text of the current token, whose first `open` bytes are the

@@ -259,8 +259,6 @@ struct ast_term *parse_string(struct parser *p);
  * Returns false for an invalid escape. */
 MUST_CHECK bool parse_escapes(struct parser *p, struct str inner, bool braces,
     struct str *ret);
-/* Replaces invalid UTF-8 with U+FFFD, as Go's JSON decoder does. */
-struct str parse_utf8(struct parser *p, struct str s);
 /* Parses a template string and leaves its last token as the current token. */
 struct ast_term *parse_template(struct parser *p);
 /* Appends comma-separated terms to `terms` until `end`. Allows a trailing comma. */

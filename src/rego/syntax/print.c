@@ -457,10 +457,7 @@ const char *
 print_term_to_arena(struct arena *arena, const struct ast_term *term)
 {
 	struct buf text = { 0 };
-	const char *copy;
 
 	print_term(term, &text);
-	copy = arena_strndup(arena, text.data, text.len);
-	buf_fini(&text);
-	return copy;
+	return buf_move(arena, &text).p;
 }

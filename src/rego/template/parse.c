@@ -162,9 +162,7 @@ read_string(struct parser *p, struct value *ret)
 	if (ok && p->at >= p->end)
 		ok = fail(p, "unterminated quoted string");
 	p->at++;
-	*ret = value_string(str_from(arena_memdup(p->ctx->arena,
-	    buf_str(&out).p, out.len), out.len));
-	buf_fini(&out);
+	*ret = value_string(buf_move(p->ctx->arena, &out));
 	return ok;
 }
 

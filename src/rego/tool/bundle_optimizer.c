@@ -26,7 +26,6 @@ static struct str
 apply_edits(struct optimizer *o, const struct rego_source *source)
 {
 	struct buf text = { 0 };
-	struct str ret;
 	size_t at = 0;
 
 	for (size_t i = 0; i < o->n_edits; i++) {
@@ -42,9 +41,7 @@ apply_edits(struct optimizer *o, const struct rego_source *source)
 		at = edit->end;
 	}
 	buf_add(&text, source->text.p + at, source->text.len - at);
-	ret = str_from(arena_strndup(o->arena, text.data, text.len), text.len);
-	buf_fini(&text);
-	return ret;
+	return buf_move(o->arena, &text);
 }
 
 /* Drops the edit that contains the error, or all edits if none contains it. */

@@ -579,10 +579,7 @@ add_column(struct table *table, const char *head, const struct ast_list *refs,
 
 			print_term(&ref, &text);
 		}
-		table_cell(table,
-		    str_from(arena_strndup(table->arena, text.data, text.len),
-			text.len));
-		buf_fini(&text);
+		table_cell(table, buf_move(table->arena, &text));
 	}
 }
 

@@ -255,7 +255,6 @@ static const char *
 file_key(const struct loader *l, const char *path)
 {
 	struct buf key = { 0 };
-	const char *copy;
 
 	buf_add_c(&key, load_clean_path(l->arena, path));
 	if (!has_suffix(path, ".rego")) {
@@ -263,9 +262,7 @@ file_key(const struct loader *l, const char *path)
 		for (size_t i = 0; i < l->n_dirs; i++)
 			buf_printf(&key, "/%s", l->dirs[i]);
 	}
-	copy = arena_strdup(l->arena, buf_cstr(&key));
-	buf_fini(&key);
-	return copy;
+	return buf_move(l->arena, &key).p;
 }
 
 static void

@@ -52,12 +52,9 @@ ref_text(struct arena *arena, const struct ast_list *ref)
 {
 	const struct ast_term term = ast_ref_from_list(*ref);
 	struct buf text = { 0 };
-	const char *copy;
 
 	print_term(&term, &text);
-	copy = arena_strndup(arena, text.data, text.len);
-	buf_fini(&text);
-	return copy;
+	return buf_move(arena, &text).p;
 }
 
 enum err
@@ -156,9 +153,7 @@ list_json(struct listing *l, struct str key, struct value v)
 	struct buf json = { 0 };
 
 	value_to_json(v, JSON_HTML_ESCAPE, &json);
-	list_add(l, key,
-	    str_from(arena_strndup(l->arena, json.data, json.len), json.len));
-	buf_fini(&json);
+	list_add(l, key, buf_move(l->arena, &json));
 }
 
 /* Prints the list below its title and then empties it. */

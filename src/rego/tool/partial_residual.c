@@ -15,16 +15,6 @@
 /* A query is wrapped in a rule for parsing and formatting. */
 #define BODY_BEGIN "package rest\n\nrest if {\n"
 
-static struct str
-move_to_arena(struct arena *arena, struct buf *text)
-{
-	struct str ret = str_from(arena_strndup(arena, text->data, text->len),
-	    text->len);
-
-	buf_fini(text);
-	return ret;
-}
-
 static MUST_CHECK enum err
 parse_and_format(struct arena *arena, struct str text, struct buf *out,
     struct ast_module **ret_module, struct rego_errors *errors)
@@ -62,7 +52,7 @@ unwrap(struct arena *arena, struct str text)
 	}
 	if (out.len > 0)
 		out.len--;
-	return move_to_arena(arena, &out);
+	return buf_move(arena, &out);
 }
 
 static MUST_CHECK enum err
@@ -76,12 +66,12 @@ read_query(struct arena *arena, struct str query, struct residual_parts *ret,
 
 	buf_printf(&text, BODY_BEGIN STR_FMT "}\n", STR_ARG(query));
 	if (query.len > 0)
-		e = parse_and_format(arena, move_to_arena(arena, &text),
+		e = parse_and_format(arena, buf_move(arena, &text),
 		    &formatted, &module, errors);
 	if (e == OK && query.len > 0) {
 		part.text = unwrap(arena, buf_str(&formatted));
 		ast_dump_json_body(&module->rules[0]->body, &json);
-		part.json = move_to_arena(arena, &json);
+		part.json = buf_move(arena, &json);
 	}
 	buf_fini(&text);
 	buf_fini(&formatted);
@@ -102,8 +92,8 @@ read_module(struct arena *arena, struct str source, struct residual_parts *ret,
 
 	if (e == OK) {
 		IGNORE_RESULT(ast_dump_json(module, &plain, &json));
-		part.text = move_to_arena(arena, &formatted);
-		part.json = move_to_arena(arena, &json);
+		part.text = buf_move(arena, &formatted);
+		part.json = buf_move(arena, &json);
 		avec_push(arena, &ret->list, part);
 	}
 	buf_fini(&formatted);
@@ -167,7 +157,7 @@ compile_residual(const struct partial_result *result, struct rego_errors *errors
 			    STR_ARG(result->queries.items[i]));
 	if (e == OK)
 		e = parse_module(arena, "queries.rego",
-		    move_to_arena(arena, &queries), REGO_V1, &modules[n - 1],
+		    buf_move(arena, &queries), REGO_V1, &modules[n - 1],
 		    errors);
 	buf_fini(&queries);
 	return e == OK ?
@@ -279,12 +269,12 @@ erase_residual_types(struct arena *arena, struct partial_result *result)
 			continue;
 		partial_write_body(&module->rules[0]->body, "", &text);
 		partial_fix_escapes(&text);
-		*query = move_to_arena(arena, &text);
+		*query = buf_move(arena, &text);
 	}
 	for (size_t i = 0; i < result->modules.n; i++) {
 		struct buf *source = &result->modules.items[i].text;
 
-		module = erase_module_types(arena, move_to_arena(arena, source));
+		module = erase_module_types(arena, buf_move(arena, source));
 		if (module != NULL)
 			print_module(module, source);
 		partial_fix_escapes(source);

@@ -290,9 +290,7 @@ add_table(struct arena *arena, struct profile_line *const *lines,
 			struct buf cell = { 0 };
 
 			add_cell(lines[i], column, &cell);
-			table_cell(&table, str_from(arena_strndup(arena,
-			    cell.data, cell.len), cell.len));
-			buf_fini(&cell);
+			table_cell(&table, buf_move(arena, &cell));
 		}
 	}
 	table_print(&table, out);

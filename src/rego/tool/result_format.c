@@ -420,23 +420,13 @@ report_write(const struct report *report, enum report_format format,
 	}
 }
 
-static struct str
-move_to_arena(struct arena *arena, struct buf *text)
-{
-	struct str ret = str_from(arena_strndup(arena, text->data, text->len),
-	    text->len);
-
-	buf_fini(text);
-	return ret;
-}
-
 struct report_part
 report_part_new(struct arena *arena, const char *name, struct buf *json,
     struct buf *pretty)
 {
 	return (struct report_part){ .name = name,
-		.json = move_to_arena(arena, json),
-		.pretty = move_to_arena(arena, pretty) };
+		.json = buf_move(arena, json),
+		.pretty = buf_move(arena, pretty) };
 }
 
 /* -- durations ------------------------------------------------------------ */

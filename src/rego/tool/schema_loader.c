@@ -51,9 +51,7 @@ read_file(struct reader *r, const char *path, bool is_input)
 	struct str copy;
 	enum err e = file_read(path, SCHEMAS_BYTES_MAX, &text, &diag);
 
-	copy = str_from(arena_strndup(r->arena, buf_str(&text).p, text.len),
-	    text.len);
-	buf_fini(&text);
+	copy = buf_move(r->arena, &text);
 	if (e == OK)
 		e = load_input(r->arena, copy, &schema.schema, &diag);
 	if (e != OK)

@@ -63,9 +63,7 @@ table_json(struct table *table, struct value value)
 		json.len = table->limit;
 		buf_add_c(&json, "...");
 	}
-	table_cell(table, str_from(arena_strndup(table->arena, json.data,
-	    json.len), json.len));
-	buf_fini(&json);
+	table_cell(table, buf_move(table->arena, &json));
 }
 
 static void

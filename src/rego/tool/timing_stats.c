@@ -127,9 +127,7 @@ times_columns(const struct times_stats *stats, size_t n, bool durations,
 				report_duration((uint64_t)ns, &cell);
 			else
 				add_number(ns, table->arena, &cell);
-			table_cell(table, str_from(arena_strndup(table->arena,
-			    cell.data, cell.len), cell.len));
-			buf_fini(&cell);
+			table_cell(table, buf_move(table->arena, &cell));
 		}
 	}
 }

@@ -97,9 +97,7 @@ collect_term(struct ast_visitor *visitor, struct ast_term *term)
 		rule.list.n++;
 	print_term(&rule, &path);
 	value = map_get(&m->log->values, buf_str(&path));
-	name = str_from(arena_strndup(m->log->arena, path.data, path.len),
-	    path.len);
-	buf_fini(&path);
+	name = buf_move(m->log->arena, &path);
 	if (value != NULL && value_defined(*value))
 		add_mentioned(m, (struct trace_var){ name, name, *value });
 	return false;
@@ -551,16 +549,6 @@ struct row {
 	struct str cells[3];
 };
 
-static struct str
-move_to_arena(struct arena *arena, struct buf *text)
-{
-	struct str ret = str_from(arena_strndup(arena, text->data, text->len),
-	    text->len);
-
-	buf_clear(text);
-	return ret;
-}
-
 static struct row *
 build_rows(struct arena *arena, const struct trace_items *items, bool vars)
 {
@@ -576,12 +564,12 @@ build_rows(struct arena *arena, const struct trace_items *items, bool vars)
 		const struct trace_item *item = &items->list.items[i];
 
 		add_location(item->event.loc, &names, &text);
-		rows[i].cells[0] = move_to_arena(arena, &text);
+		rows[i].cells[0] = buf_move(arena, &text);
 		add_event(&item->event, query_depth(depths, &item->event), &text);
-		rows[i].cells[1] = move_to_arena(arena, &text);
+		rows[i].cells[1] = buf_move(arena, &text);
 		if (vars)
 			add_vars(item, &text);
-		rows[i].cells[2] = move_to_arena(arena, &text);
+		rows[i].cells[2] = buf_move(arena, &text);
 	}
 	buf_fini(&text);
 	map_fini(&names);

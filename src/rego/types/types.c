@@ -490,12 +490,6 @@ copy_list(struct arena *arena, struct map *copies, struct type_list list)
 	return (struct type_list){ items, list.n };
 }
 
-static struct str
-copy_str(struct arena *arena, struct str s)
-{
-	return str_from(arena_strndup(arena, s.p, s.len), s.len);
-}
-
 static void
 copy_object(struct arena *arena, struct map *copies, const struct type *t,
     struct type *copy)
@@ -516,7 +510,7 @@ copy_object(struct arena *arena, struct map *copies, const struct type *t,
 static struct type_arg
 copy_arg(struct arena *arena, struct map *copies, struct type_arg arg)
 {
-	return (struct type_arg){ copy_str(arena, arg.name),
+	return (struct type_arg){ str_copy(arena, arg.name),
 		type_copy(arena, copies, arg.type) };
 }
 
@@ -576,7 +570,7 @@ type_copy(struct arena *arena, struct map *copies, const struct type *t)
 		copy_function(arena, copies, t, copy);
 		break;
 	case TYPE_RECURSIVE:
-		copy->recursive.name = copy_str(arena, t->recursive.name);
+		copy->recursive.name = str_copy(arena, t->recursive.name);
 		copy->recursive.type = type_copy(arena, copies,
 		    t->recursive.type);
 		break;

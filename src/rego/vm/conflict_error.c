@@ -143,6 +143,5 @@ conflicts_list(struct vm *vm, struct frame *frame)
 	error = &vec_last(&errors->list);
 	buf_add_c(&text, error->text);
 	format(&conflicts, &text);
-	error->text = arena_strndup(errors->arena, text.data, text.len);
-	buf_fini(&text);
+	error->text = buf_move(errors->arena, &text).p;
 }

@@ -13,7 +13,6 @@ one_line(struct arena *arena, struct str text)
 	struct buf out = { 0 };
 	size_t n = 0, i = 0;
 	bool space = false;
-	struct str line;
 
 	while (i < text.len && ascii_is_space(text.p[i]))
 		i++;
@@ -38,9 +37,7 @@ one_line(struct arena *arena, struct str text)
 		buf_add(&out, text.p + i, len);
 		i += len;
 	}
-	line = str_from(arena_strndup(arena, out.data, out.len), out.len);
-	buf_fini(&out);
-	return line;
+	return buf_move(arena, &out);
 }
 
 /* Returns true if the head's value depends only on the arguments. Only then

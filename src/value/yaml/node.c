@@ -285,8 +285,7 @@ fail_key(struct walk *w)
 	buf_add_c(&text, "invalid map key type(s): ");
 	for (size_t i = w->typed; i + 1 < w->depth; i++)
 		buf_printf(&text, "%s%s", i > w->typed ? "/" : "", w->path[i]);
-	w->error = arena_strndup(w->arena, text.data, text.len);
-	buf_fini(&text);
+	w->error = buf_move(w->arena, &text).p;
 	return ERR_SYNTAX;
 }
 

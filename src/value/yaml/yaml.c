@@ -98,9 +98,7 @@ key_value(struct yaml_reader *r, const struct yaml_scalar *scalar,
 		yaml_key_text(scalar, &text);
 	else
 		value_to_json(scalar->value, JSON_COMPACT, &text);
-	*ret = value_string(str_from(arena_memdup(r->arena, text.data,
-	    text.len), text.len));
-	buf_fini(&text);
+	*ret = value_string(buf_move(r->arena, &text));
 	return OK;
 }
 
