@@ -53,7 +53,7 @@ test_ineffective_shedding_admits_all_calls if {
 	results[0].state == "half_open"
 	closed := [result | some result in results; result.state == "closed"]
 	count(closed) > 480
-	closed[0].held == "no_help"
+	closed[0].limited_by == "no_help"
 	contains(closed[0].reason, "rejecting calls does not help")
 }
 
@@ -76,7 +76,7 @@ test_stays_closed_below_min_volume if {
 	few := {"input": object.union(failing.input, {"window": {"samples": 99}})}
 	every result in run(payments, repeat(60, few)) {
 		result.state == "closed"
-		result.held == "evidence"
+		result.limited_by == "evidence"
 	}
 }
 
@@ -100,7 +100,7 @@ test_one_failing_agent_is_no_quorum if {
 	every result in run(payments, repeat(60, agents_step(3, 1))) {
 		result.proposed == true
 		result.state == "closed"
-		result.held == "quorum"
+		result.limited_by == "quorum"
 	}
 	["half_open"] == states(run(payments, [agents_step(3, 2)]))
 }

@@ -69,7 +69,7 @@ tick(rate) := desired(results) if {
 		silent := {
 			"deployment": "shop",
 			"metrics": {"request_rate": 10, "p99_latency_ms": 100},
-			"window": {"known": 10, "filled": rate * 8, "coverage": 0.5},
+			"window": {"reported": 10, "imputed": rate * 8, "coverage": 0.5},
 		}
 	]
 	no_delays := object.union(shop, {"settings": {"scale_down": {"stabilization": 0}}})

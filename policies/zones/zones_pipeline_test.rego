@@ -59,7 +59,7 @@ test_one_failing_agent_does_not_open_the_zone if {
 	}}
 	every result in run(of_zone("a"), repeat(30, sick)) {
 		result.state == "closed"
-		result.held == "quorum"
+		result.limited_by == "quorum"
 	}
 }
 

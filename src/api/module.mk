@@ -1,7 +1,5 @@
 noinst_LTLIBRARIES += src/api/libapi.la
 src_api_libapi_la_SOURCES = \
-	src/api/deprecated_keys.c \
-	src/api/deprecated_keys.h \
 	src/api/problem.c \
 	src/api/problem.def \
 	src/api/problem.h \

@@ -304,7 +304,7 @@ static bool
 is_unreached(struct value item, unsigned grace_s, struct node_check *ret)
 {
 	node_check_read(item, ret);
-	return ret->name.len != 0 && ret->error.len != 0 && ret->silent_s >= grace_s;
+	return ret->name.len != 0 && ret->error.len != 0 && ret->last_seen_s >= grace_s;
 }
 
 size_t

@@ -34,7 +34,7 @@ WIRE_STRUCT(node_status, NODE_STATUS)
 #define NODE_CHECK(FIELD) \
 	FIELD(name, STR, REQUIRED, "address, URL, path or object name") \
 	FIELD(error, STR, OPTIONAL, "absent if it works") \
-	FIELD(silent_s, U64, OPTIONAL, "time since a controller acknowledged a report")
+	FIELD(last_seen_s, U64, OPTIONAL, "time since a controller acknowledged a report")
 WIRE_STRUCT(node_check, NODE_CHECK)
 
 #define NODE_CERTIFICATE(FIELD) \

@@ -47,7 +47,7 @@ extern const char *const problem_category_names[CATEGORY_COUNT];
 /* Returns the type with this name, or PROBLEM_TYPE_COUNT. */
 enum problem_type problem_type_find(struct str name);
 
-/* An element of `problems` in the responses to "health" and "health alone". */
+/* An element of `problems` in the responses to "health" and "health local". */
 #define WIRE_PROBLEM(FIELD) \
 	FIELD(id, STR, REQUIRED, "type and subject; stable while the problem lasts") \
 	FIELD(type, STR, REQUIRED, "name in problem.def") \

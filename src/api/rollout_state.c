@@ -63,7 +63,7 @@ without_checkpoint(struct arena *arena, struct value row)
 	row_rollout_step_read(row, &step);
 	if (!value_defined(step.comparison.checkpoint))
 		return row;
-	return value_object_with(arena, row, value_string_c("compared"),
+	return value_object_with(arena, row, value_string_c("comparison"),
 	    ROW_REWRITE(arena, step.comparison.raw, rollout_comparison, .checkpoint = VALUE_NIL));
 }
 
@@ -80,7 +80,7 @@ rollout_for_display(struct arena *arena, const struct row_rollout *rollout)
 
 		for (uint32_t i = 0; i < completed.len; i++)
 			steps[i] = without_checkpoint(arena, completed.items[i]);
-		row = value_object_with(arena, row, value_string_c("passed"),
+		row = value_object_with(arena, row, value_string_c("completed_steps"),
 		    value_array(steps, completed.len));
 	}
 	return value_object_with(arena, row, value_string_c("state"),

@@ -23,7 +23,7 @@ from tls_flood import HandshakeFlood, client_hello
 MIB = 1 << 20
 TCP_ESTABLISHED = 1
 PATHS = ("/feed/eu", "/rpc", "/report")
-CATCH_UP = wire.message("catch_up", agent="evil", region="eu", generation=0, revision=0)
+CATCH_UP = wire.message("catch_up", agent="evil", region="eu", timeline=0, revision=0)
 
 resource.setrlimit(resource.RLIMIT_NOFILE, resource.getrlimit(resource.RLIMIT_NOFILE)[1:] * 2)
 

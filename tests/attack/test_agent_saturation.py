@@ -82,11 +82,11 @@ def test_instances(fleet):
         fleet.root.write("circuit put", key=f"eu/{space}/circuit/pool",
                          spec={"service": "pool", "each": "instance"})
     with connect(fleet, "caller") as attacker, connect(fleet, "victim") as victim:
-        wait_until(lambda: victim.http("GET", "/v1/circuits/pool?look")[0] == 200, 60, "the row")
+        wait_until(lambda: victim.http("GET", "/v1/circuits/pool?peek")[0] == 200, 60, "the row")
         assert attacker.http("POST", "/v1/outcomes", json.dumps({"outcomes": [
             {"circuit": "pool", "instance": f"i{i}", "neutral": True}
             for i in range(1400)]}))[0] == 200
-        assert b"pool@own" in victim.http("GET", "/v1/circuits/pool?look&instance=own")[1]
+        assert b"pool@own" in victim.http("GET", "/v1/circuits/pool?peek&instance=own")[1]
     wait_reported(fleet, "instances")
 
 

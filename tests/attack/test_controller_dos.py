@@ -84,7 +84,7 @@ def test_unread_responses_do_not_block_agents(dev, sockets_to_close):
     dev.regent("circuit", "put", CIRCUIT, "-", stdin="service: payments\n")
     sockets_to_close.append(Client(dev.any().agent_port, "/rpc", receive_buffer=2048))
     for _ in range(1500):
-        sockets_to_close[0].send(wire.message("catch_up", agent="x", region="eu", generation=0,
+        sockets_to_close[0].send(wire.message("catch_up", agent="x", region="eu", timeline=0,
                                               revision=0))
     agent = dev.agent("n1", "eu")
     wait_until(lambda: agent.peek("payments").get("state"), 20,
@@ -147,7 +147,7 @@ def test_agent_registration_creates_no_region(dev):
 def test_enrollment_creates_no_region(dev):
     with Client(dev.any().agent_port, "/rpc") as client:
         for i in range(70):
-            response, _ = client.request("enrol", agent=f"y{i}", region=f"s{i}", epoch=1,
+            response, _ = client.request("enroll", agent=f"y{i}", region=f"s{i}", epoch=1,
                                          program="x")
             assert response["code"] == "OK", response
     assert dev.regent("target", "put", "mine/shop/deployment/web", "-",

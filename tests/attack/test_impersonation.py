@@ -65,10 +65,10 @@ def test_stranger_gets_no_response_and_has_no_effect(secure, credentials):
         tls = secure.issue("agent/eu/evil", "4s")
         time.sleep(5)
     requests = [
-        wire.message("enrol", agent="evil", region="eu", epoch=1, program="x",
+        wire.message("enroll", agent="evil", region="eu", epoch=1, program="x",
                      labels={"role": "scaler"}, actuates=["*"]),
-        wire.message("lease", agent="evil", generation=1, hook_ms=3600000, leases=[]),
-        wire.message("catch_up", agent="evil", region="eu", generation=0, revision=0)]
+        wire.message("lease", agent="evil", timeline=1, hook_ms=3600000, leases=[]),
+        wire.message("catch_up", agent="evil", region="eu", timeline=0, revision=0)]
     before = c.metric('regent_reports_total{result="accepted"}')
     for path, messages in (("/rpc", requests), ("/report", [report("evil")]), ("/feed/eu", [])):
         with Client(c.agent_port, tls=tls) as client:
@@ -105,18 +105,18 @@ def test_cluster_id_from_the_feed_does_not_admit_to_the_peer_port(secure):
 def test_agent_cannot_act_for_another_identity(secure):
     folder, c = secure.issue("agent/eu/n2"), secure.any()
     enroll_fields = {"epoch": 9, "program": "x"}
-    position = {"generation": 0, "revision": 0}
+    position = {"timeline": 0, "revision": 0}
     for kind, fields in (
-            ("enrol", {"agent": "n1", "region": "eu", **enroll_fields}),
-            ("enrol", {"agent": "n2", "region": "us", **enroll_fields}),
+            ("enroll", {"agent": "n1", "region": "eu", **enroll_fields}),
+            ("enroll", {"agent": "n2", "region": "us", **enroll_fields}),
             ("catch_up", {"agent": "n2", "region": "us", **position}),
-            ("lease", {"agent": "n1", "generation": 0, "hook_ms": 1,
+            ("lease", {"agent": "n1", "timeline": 0, "hook_ms": 1,
                        "leases": []}),
             ("bye", {"agent": "n1", "epoch": 1})):
         result, _ = raw_request(folder, c, kind, **fields)
         assert result["code"] == "DENIED", result
         assert "agent/eu/n2" in result["text"]
-    assert raw_request(folder, c, "enrol", agent="n2", region="eu",
+    assert raw_request(folder, c, "enroll", agent="n2", region="eu",
                        **enroll_fields)[0]["code"] == "OK"
     assert {"n2"} <= registered_agents(secure)
 
@@ -147,7 +147,7 @@ def test_agent_cannot_fetch_document_of_other_region(secure):
 
     def visible_digests():
         result, _ = raw_request(eu, c, "catch_up", agent="reader", region="eu",
-                                generation=0, revision=0)
+                                timeline=0, revision=0)
         return [row["value"]["sha256"] for row in result["changes"]
                 if row["kind"] == "data"]
     digest = wait_until(visible_digests, 10, "the document is listed")[0]
@@ -200,7 +200,7 @@ def test_stolen_agent_wins_only_leases_by_label_and_ends_with_its_deletion(secur
         return raw_request(folder, c, kind, agent="thief", **fields)[0]
 
     def leases():
-        request("lease", generation=timeline, hook_ms=1000, epoch=1, leases=[])
+        request("lease", timeline=timeline, hook_ms=1000, epoch=1, leases=[])
         return [key for key in (labeled, named)
                 if "thief" in str(secure.regent_json("target", "show", key).get("lease"))]
 
@@ -208,9 +208,9 @@ def test_stolen_agent_wins_only_leases_by_label_and_ends_with_its_deletion(secur
         with Client(c.agent_port, "/rpc", folder) as client:
             return client.status != 101
 
-    timeline = request("enrol", region="eu", epoch=1, program="x", labels={"role": "bank"},
-                       actuates=["*"])["generation"]
-    state = request("catch_up", region="eu", generation=0, revision=0)
+    timeline = request("enroll", region="eu", epoch=1, program="x", labels={"role": "bank"},
+                       actuates=["*"])["timeline"]
+    state = request("catch_up", region="eu", timeline=0, revision=0)
     assert {named, labeled} <= {row["key"] for row in state["changes"]}
     assert wait_until(leases, 60, "a lease") == [labeled]
     secure.regent_json("agent", "delete", "eu/thief")
@@ -250,7 +250,7 @@ def test_stolen_member_acts_as_any_user_until_it_is_removed():
             cluster = bytes.fromhex(feed.publication()["cluster"])
 
         def grant(who, member=3):
-            return any(forward(c, folder, member, cluster, "role grant", who=who, role="admin")
+            return any(forward(c, folder, member, cluster, "role grant", principal=who, role="admin")
                        for c in fleet.controllers.values())
 
         for who in ("friend", "partner"):  # It can also reconnect.
@@ -273,7 +273,7 @@ class FakeController:
 
     def __init__(self, port, folder, changes, cluster):
         self.tls = folder and tls_context(folder, ssl.PROTOCOL_TLS_SERVER)
-        self.state = {"cluster": cluster, "generation": 1 << 40,
+        self.state = {"cluster": cluster, "timeline": 1 << 40,
                       "region": "eu", "revision": 1 << 40}
         self.changes, self.n_connections, self.requests = changes, 0, []
         self.listener = socket.create_server(("127.0.0.1", port))
@@ -319,9 +319,9 @@ class FakeController:
             kind = wire.decode(request[4:])[0]["t"]
             self.requests.append(kind)
             response = {
-                "enrol": wire.message("enrolled", code="OK", node=1, cluster=self.state["cluster"],
-                                      generation=self.state["generation"]),
-                "catch_up": wire.message("caught_up", code="OK", whole=True, changes=self.changes,
+                "enroll": wire.message("enrolled", code="OK", member=1, cluster=self.state["cluster"],
+                                      timeline=self.state["timeline"]),
+                "catch_up": wire.message("caught_up", code="OK", snapshot=True, changes=self.changes,
                                          **self.state),
                 "lease": wire.message("leased", code="OK"), "report": b"OK",
             }.get(kind, wire.message("acked", code="OK"))
@@ -344,7 +344,7 @@ def test_agent_ignores_impersonated_controller(make_fleet):
     agent, c = fleet.agent("n1", "eu"), fleet.any()
     wait_until(lambda: sizes(agent) == [2], 30, "the hook runs")
     other = fleet.issue("agent/eu/n2")
-    cluster = raw_request(other, c, "enrol", agent="n2", region="eu", epoch=1,
+    cluster = raw_request(other, c, "enroll", agent="n2", region="eu", epoch=1,
                           program="x")[0]["cluster"]
     c.kill()
     fake = FakeController(c.agent_port, other, [forged_target()], cluster)
@@ -389,7 +389,7 @@ def test_resource_agent_writes_only_its_own_objects(make_fleet):
                            region="eu", args=args, client=str(time.time_ns()), seq=1)[0]["code"]
 
     def put(agent, key=WEB, **args):
-        return run(agent, "target put", **{"key": key, "spec": SPEC, "new_region": True,
+        return run(agent, "target put", **{"key": key, "spec": SPEC, "create_region": True,
                                            "managed_by": owner(agent), **args})
     assert put("a") == run("a", "resource status", region="eu") == "OK"
     assert put("c") == put("c", claimed="a") == run("c", "resource status", region="eu") == "DENIED"

@@ -31,10 +31,10 @@ OPERATORS = ("operator/team", "operator/outsider")
 THIEF = "agent/eu/thief"
 AGENTS = (THIEF, "agent/us/n2")  # The second has the ID of an actuator of the victim.
 # The fields of the victim's results that do not depend on the time of the run.
-COMPARED = {"key", "desired", "state", "mode", "replicas", "who", "role", "note"}
-# The recorded inputs of decisions depend on when a tick ran. The dashboard's marks are a known
+COMPARED = {"key", "desired", "state", "mode", "replicas", "principal", "role", "note"}
+# The recorded inputs of decisions depend on when a tick ran. The dashboard's annotations are a known
 # limitation in SECURITY.md.
-SKIPPED = {"tape", "was", "input", "marks"}
+SKIPPED = {"recorded_inputs", "object_before", "input", "annotations"}
 
 
 class Attacker:
@@ -85,9 +85,9 @@ def commands():
 @functools.cache
 def read_fields(macro, file):
     """Returns {name: [(key, type, is_required)]} for the messages or items of a schema."""
-    return {re.split(r'\W+', head)[2 if macro == "MESSAGE" else 0]: [
-        (alias or name, kind, need == "REQUIRED") for name, alias, kind, need in
-        re.findall(r'FIELD(?:_AS)?\((\w+), (?:"(\w+)", )?(\w+), (\w+)', body)]
+    return {re.split(r'\W+', head)[1 if macro == "MESSAGE" else 0]: [
+        (name, kind, need == "REQUIRED") for name, kind, need in
+        re.findall(r'FIELD\((\w+), (\w+), (\w+)', body)]
         for head, body in find_in_source(rf"\n{macro}\(([^\n]*)(.*?)\nEND", f"api/wire/{file}")}
 
 
@@ -106,8 +106,8 @@ def messages(agent, region, known):
 
     items = read_fields("ITEM", "nested_map.def")
     lists = {"leases": "lease_renewal", "buckets": "bucket", "observed": "observed",
-             "hooks": "hook", "own": "local_breaker"}
-    extra = {"own": {"state": "open", "why": "forged"}, "buckets": {"errors": 7}}
+             "hooks": "hook", "local_breakers": "local_breaker"}
+    extra = {"local_breakers": {"state": "open", "reason": "forged"}, "buckets": {"errors": 7}}
     known = {"agent": agent, "region": region, "start": int(time.time()), "time": time.time_ns(),
              **known}
     for kind, fields in read_fields("MESSAGE", "message.def").items():
@@ -339,8 +339,8 @@ def show_effect_of_stolen_agent(fleet):
     """
     def report():
         for kind, fields in messages("thief", "eu", {}):
-            if kind == "report" and "own" in fields:
-                for name in ("own", "buckets"):
+            if kind == "report" and "local_breakers" in fields:
+                for name in ("local_breakers", "buckets"):
                     fields[name].append({**fields[name][0], "key": key})
                 client.exchange(wire.message(kind, **fields))
         return measured(fleet, key) and "forged" in str(fleet.root.request("explain", key=key))
@@ -361,8 +361,8 @@ def world(tmp_path):
         fleet = stack.enter_context(running_teams(str(tmp_path / name), *provider.flags()))
         fleet.root.write("circuit put", key="eu/shop/circuit/any", spec={"service": "any"})
         fleet.root.write("circuit put", key="us/shop/circuit/pay", spec={"service": "pay"})
-        fleet.root.write("role grant", who="outsider", role="admin", region="us")
-        fleet.root.write("role grant", who="group:x", role="admin", region="eu", namespace="shop")
+        fleet.root.write("role grant", principal="outsider", role="admin", region="us")
+        fleet.root.write("role grant", principal="group:x", role="admin", region="eu", namespace="shop")
         fleet.owner = stack.enter_context(
             User(fleet, "owner", "admin", region="eu", namespace="shop2"))
         fleet.owner.write("target list")  # A session without a request is closed.
@@ -376,9 +376,9 @@ def world(tmp_path):
 def learn_state(fleet):
     """Gives the attackers all that an agent of the region can read."""
     with Client(fleet.any().agent_port, "/rpc", fleet.issue(THIEF)) as client:
-        state = client.request("catch_up", agent="thief", region="eu", generation=0, revision=0)[0]
+        state = client.request("catch_up", agent="thief", region="eu", timeline=0, revision=0)[0]
     fleet.cluster = bytes.fromhex(state["cluster"])
-    fleet.known = {"generation": state["generation"], "revision": 0, "offset": 0,
+    fleet.known = {"timeline": state["timeline"], "revision": 0, "offset": 0,
                    "actuates": ["*", "eu"], "labels": {"role": "any"},
                    "sha256": re.search(r"'sha256': '(\w+)", str(state))[1]}
     fleet.lease_tokens = {0, fleet.agents["n1"].hook_calls()[0]["token"]}

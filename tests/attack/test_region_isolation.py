@@ -40,7 +40,7 @@ def test_agents_with_one_id_in_two_regions_are_unrelated(request, kind):
         wait_until(lambda r=region: "leases" in fleet.regent_json("agent", "show", f"{r}/scaler"),
                    60, "the lease is counted")
         row = fleet.regent_json("agent", "show", f"{region}/scaler")
-        assert (row["region"], row["leases"], row["heard"].get("twin")) == (region, 1, None)
+        assert (row["region"], row["leases"], row["liveness"].get("duplicate_id")) == (region, 1, None)
         agent.stop()
     for verb in ("show", "delete"):
         result = fleet.regent("agent", verb, "scaler")
@@ -160,7 +160,7 @@ def test_region_cannot_take_all_request_slots(make_fleet):
         leader.kill()
         wait_until(lambda: http_get(follower.http, "/health")[0] == 503, 30, "no leader")
         for name, client in clients * 8:
-            client.send(wire.message("enrol", agent=name, region="eu", epoch=1, program="test"))
+            client.send(wire.message("enroll", agent=name, region="eu", epoch=1, program="test"))
         for _ in range(5):
             victim.request("bye", agent="n1", epoch=1)
         assert not select.select([client.sock for _, client in clients], [], [], 0)[0]

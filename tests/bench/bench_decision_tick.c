@@ -162,7 +162,7 @@ static enum err
 build_idle_row(struct bench *b, const struct pipeline_tick *tick, struct str week,
     int i, struct value *ret)
 {
-	static const char memory[] = "{\"format\": 2, \"last\": 4, \"blind\": "
+	static const char memory[] = "{\"format\": 2, \"last\": 4, \"no_evidence\": "
 				     "1699999000000000000}";
 	struct pipeline_observed none = { .known = false };
 	struct pipeline_result result;
@@ -175,7 +175,7 @@ build_idle_row(struct bench *b, const struct pipeline_tick *tick, struct str wee
 		str_from_c(arena_printf(b->arena,
 		    "{\"key\": \"eu/shop/deployment/t%d\", \"version\": 0,"
 		    " \"desired\": 4, \"spec\": {\"min\": 1, \"max\": 20},"
-		    " \"status\": {}, \"memory\": %s, \"usual\": \"" STR_FMT
+		    " \"status\": {}, \"memory\": %s, \"baseline\": \"" STR_FMT
 		    "\"}",
 		    i, memory, STR_ARG(week))),
 		&json_limits_default, &row, &diag) != OK)
@@ -185,7 +185,7 @@ build_idle_row(struct bench *b, const struct pipeline_tick *tick, struct str wee
 	if (decision.baseline.len == 0)
 		return ERR_EVAL; /* The baseline did not start a new hour. */
 	*ret = value_copy(b->setup_arena,
-	    value_object_with(b->arena, row, value_string_c("usual"),
+	    value_object_with(b->arena, row, value_string_c("baseline"),
 		value_string(decision.baseline)));
 	return OK;
 }

@@ -218,7 +218,7 @@ def watch_policy(fleet, stopping):
         now = (result.json().get("now") if result.code == OK else None) or {}
         given = now.get("input", {})
         metrics = (given.get("metrics") or {}) | {
-            name: given.get("forecast", {}).get(name) for name in ("provide", "per_replica")}
+            name: given.get("forecast", {}).get(name) for name in ("provisioned", "per_replica")}
         seen.append((time.time(), " ".join(f"{name}={value:.4g}" for name, value in metrics.items()
                                            if isinstance(value, (int, float))) +
                      " | " + " > ".join(now.get("trace", []))))

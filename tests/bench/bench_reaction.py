@@ -70,7 +70,7 @@ def measure_circuit(agents, name, offset_s):
 
     # A local trip leaves the generation at 0, or gives it a much higher number.
     def is_open(agent):
-        return agent.get(f"/v1/circuits/{name}?look").get("generation", 0) in range(1, 100)
+        return agent.get(f"/v1/circuits/{name}?peek").get("generation", 0) in range(1, 100)
     for agent in agents:
         repeat(agent, CALLS_PER_S, done, call)
     time.sleep(3)

@@ -186,7 +186,7 @@ add_checkpoint(struct generator *gen, struct arena *arena, int64_t minute)
 			};
 	}
 	if (n != 0)
-		add_record(gen, HISTORY_MINUTE, "eu/*", tick_ns,
+		add_record(gen, HISTORY_CHECKPOINT, "eu/*", tick_ns,
 		    ROW_WRITE(arena, checkpoint, .region = value_string_c("eu"),
 			.tick = value_int(tick_ns), .version = value_int(1),
 			.full = value_bool(is_full),

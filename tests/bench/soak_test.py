@@ -144,7 +144,7 @@ class Applications:
             for ok, count in (True, n - failed), (False, failed):
                 if count:
                     yield {"circuit": name, "ok": ok, "count": count, "duration_ms": 30,
-                           "generation": status["generation"]}
+                           "timeline": status["timeline"]}
 
     def report(self, now, seconds):
         self.request("/v1/outcomes",
@@ -270,8 +270,8 @@ class SoakTest:
                                   "--since", "7d", "-o", "json")
             print(controller.name, summary, file=sys.stderr)
             summary, times = summary.json(), [row["time"] / 1e9 for row in history.lines()]
-            equal = summary["decisions"] - summary["differ"] - summary["not_known"] - \
-                summary["of_other_versions"]
+            equal = summary["decisions"] - summary["differing"] - summary["unknown"] - \
+                summary["other_versions"]
             results.append({"decisions": summary["decisions"], "equal": equal,
                           "equal_percent": 100 * equal / summary["decisions"],
                           "hours": (max(times) - min(times)) / HOUR, "kills": self.kills,

@@ -59,7 +59,7 @@ def connect(port, visitor, tls):
     stage = random.choice(("tcp", "hello", "tls", "upgrade", "refused", "upgraded", "message",
                            "pipelined", "pings", "answered"))
     client = Client(port, tls=None if stage in ("tcp", "hello") else tls)
-    message = wire.message("catch_up", agent=name, region=region, generation=0, revision=0)
+    message = wire.message("catch_up", agent=name, region=region, timeline=0, revision=0)
     if stage == "hello":
         client.send_raw(prefix(HELLO))
     elif stage == "upgrade":

@@ -35,7 +35,7 @@ def test_hook_log_has_the_runs_and_the_size(tmp_path):
     def hook(action):
         return subprocess.check_output(
             [HOOK, action, "n2", tmp_path], text=True,
-            input='{"desired":7,"generation":2,"target":"eu/shop/deployment/web","token":3}\n')
+            input='{"desired":7,"timeline":2,"target":"eu/shop/deployment/web","token":3}\n')
     workload = Workload(tmp_path, "web")
     hook("scale")
     assert hook("observe") == '{"replicas": 7}\n'

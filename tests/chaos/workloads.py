@@ -62,7 +62,7 @@ class Workload:
             if event == "begin":
                 fields, latest[who] = json.loads(request[0]), len(runs)
                 runs.append(HookRun(self.name, who, float(at), size, int(count),
-                                    (fields["generation"], fields["token"])))
+                                    (fields["timeline"], fields["token"])))
                 continue
             size = int(count)
             if who != OPERATOR:

@@ -65,7 +65,7 @@ def test_both_policies_get_the_same_load(folder):
     assert grows["replica_hours"] > stays["replica_hours"]
     targets = [[d for d in f["decisions"] if d["object"] == "target"]
                for f in (grows, stays)]
-    assert targets[1] == [] and targets[0][0]["was"] == 4 < targets[0][0]["is"]
+    assert targets[1] == [] and targets[0][0]["before"] == 4 < targets[0][0]["after"]
     assert "high call volume" in targets[0][0]["reason"]
     assert stays["denied"] > 0.2
 
@@ -80,8 +80,8 @@ def test_threshold_strategy_never_sheds(folder):
         json.dumps({"regent": {"circuits": {"*": {"strategy": "threshold"}}}}))
     decisions = [d for d in results(folder, "--only", "crowd")["crowd"][0]["decisions"]
                  if d["object"] == "circuit"]
-    assert {d["is"] for d in decisions if d["was"] == "closed"} == {"open"}
-    assert all("probe" in d["reason"] for d in decisions if d["was"] != "closed")
+    assert {d["after"] for d in decisions if d["before"] == "closed"} == {"open"}
+    assert all("probe" in d["reason"] for d in decisions if d["before"] != "closed")
 
 
 def test_results_depend_only_on_the_seed(folder):
@@ -97,15 +97,15 @@ def test_target_flag_selects_the_bundle_settings(folder):
         "circuits": {"shop/circuit/checkout": {"open_duration": "77s", "strategy": "threshold"}}}}))
     decisions = results(folder, "--only", "crowd", "--target",
                         "us/shop/deployment/checkout")["crowd"][0]["decisions"]
-    assert max(d["is"] for d in decisions if d["object"] == "target") == 11
+    assert max(d["after"] for d in decisions if d["object"] == "target") == 11
     assert any(re.search(r"open for [678]\d(\.\d)? s", d["reason"]) for d in decisions), decisions
     assert not any(d["object"] == "target"
                    for d in results(folder, "--only", "crowd")["crowd"][0]["decisions"])
 
 
 @pytest.mark.parametrize("condition,code,expected", [
-    ("good < 0.1 or replica_hours > 3 * now", 0, ""),
-    ("replica_hours > now and good > now", 3, "true in scenario crowd: replica_hours > now"),
+    ("good < 0.1 or replica_hours > 3 * baseline", 0, ""),
+    ("replica_hours > baseline and good > baseline", 3, "true in scenario crowd: replica_hours > baseline"),
     ("god < 1", 64, "--fail-if: unknown name god; expected one of calls"),
 ])
 def test_fail_if_sets_the_exit_status(folder, condition, code, expected):
@@ -171,13 +171,13 @@ def one_scenario(folder, policy="grows", **keys):
 
 def test_scenario_without_a_bundle_uses_the_built_in_policy(folder):
     run = one_scenario(folder, None, instances=3, target={"max": 20})
-    assert run["decisions"][0]["is"] > 3
+    assert run["decisions"][0]["after"] > 3
 
 
 def test_slow_probes_close_the_circuit(folder):
     run = one_scenario(folder, events=[{"from_s": 30, "to_s": 60, "refuses": True},
                                        {"from_s": 30, "slower_s": 0.7}])
-    assert run["opened"] >= 1 and run["decisions"][-1]["is"] == "closed"
+    assert run["opened"] >= 1 and run["decisions"][-1]["after"] == "closed"
     assert 700 < run["p50_latency_ms"] <= run["p99_latency_ms"] < 1020
 
 
@@ -200,7 +200,7 @@ def test_rejections_count_only_for_the_same_service(folder, service, grows):
     (["none.yaml", "grows"], 65, "none.yaml"),
     (["s.yaml", "grows", "--only", "crowd,flood"], 66, "s.yaml: scenario flood not found"),
     (["s.yaml", "grows", "--target", "checkout"], 64, "--target: "),
-    (["s.yaml", "grows", "--fail-if", "good < now"], 64, "now requires --with"),
+    (["s.yaml", "grows", "--fail-if", "good < baseline"], 64, "baseline requires --with"),
     ([], 64, "expected SCENARIOS.yaml or --trace"),
     (["s.yaml", "--compare", "hpa"], 64, "require --trace"),
     (["--trace", "bad.csv"], 65, "bad.csv:3: "),

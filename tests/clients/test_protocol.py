@@ -148,7 +148,7 @@ def outcome(**fields):
 # Operation, URL, request body and status. A body is valid unless the status is 400.
 EXCHANGES = [
     ("listCircuits", "/v1/circuits", None, 200),
-    ("checkCircuit", "/v1/circuits/pay?key=k&instance=i&look", None, 200),
+    ("checkCircuit", "/v1/circuits/pay?key=k&instance=i&peek", None, 200),
     ("checkCircuit", "/v1/circuits/none", None, 404),
     ("checkRequest", "/v1/circuits/pay/check", {"request": {"metadata": {}}, "key": "k"}, 200),
     ("checkRequest", "/v1/circuits/pay/check", {"metadata": {}}, 400),

@@ -130,7 +130,7 @@ def test_target_scales_and_keeps_last_good_spec(k8s, plane, namespace):
     assert k8s.row(key)["managed_by"] == {
         "resource": f"ScalingTarget {namespace}/web", "agent": "kubernetes", "generation": 1,
         "uid": plane.get(path)["metadata"]["uid"]}
-    assert [record["by"] for record in k8s.audit(key)] == ["agent:k8s/kubernetes"]
+    assert [record["user"] for record in k8s.audit(key)] == ["agent:k8s/kubernetes"]
 
     k8s.seen["edited"] = plane.patch(path, {"spec": {"minReplicas": 6, "metrics": [
         {"name": "a", "value": 1}, {"name": "a", "value": 2}]}})

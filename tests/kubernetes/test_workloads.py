@@ -238,7 +238,7 @@ def test_migration_from_hpa_keeps_the_live_size(plane, fleet, namespace, target)
     plane.delete(hpa)
     web.wait_applied(5)
     assert generation(plane, path) == 2
-    assert fleet.regent_json("replay", "--exact")["differ"] == 0
+    assert fleet.regent_json("replay", "--exact")["differing"] == 0
 
 
 def test_leaving_observe_mode_keeps_the_live_size(plane, namespace, target):

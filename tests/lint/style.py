@@ -13,6 +13,9 @@ FOLDER_SOURCES_MAX = 30
 LARGE_FOLDERS = ["src/rego/builtin"]
 
 CODE_FOLDERS = ("src", "include", "tests", "contrib")
+C_KEYWORDS = """auto break case char const continue default do double else enum extern float for
+    goto if inline int long register restrict return short signed sizeof static struct switch
+    typedef union unsigned void volatile while""".split()
 
 
 def functions_are_short():
@@ -82,6 +85,15 @@ def asserts_have_no_side_effects():
                 yield f"{path}:{number}: use MUST() instead of assert()"
 
 
+def keys_are_member_names():
+    """A stored or transmitted field has one name. Only a C keyword needs a second one."""
+    for path in files("src", suffixes=(".c", ".h", ".def")):
+        for number, line in lines(path):
+            found = re.search(r'_AS\((\w+), "(\w+)"', line)
+            if found and found[2] not in C_KEYWORDS:
+                yield f"{path}:{number}: give the key {found[2]} and the member {found[1]} one name"
+
+
 def no_todo_markers():
     for path in files("src", "include", "contrib", "deploy",
                       suffixes=(".c", ".h", ".def", ".py", ".rego")):
@@ -99,5 +111,6 @@ RULES = [
     headers_have_pragma_once,
     only_base_calls_malloc,
     asserts_have_no_side_effects,
+    keys_are_member_names,
     no_todo_markers,
 ]

@@ -23,7 +23,7 @@ def clock(text):
 def alerts():
     def alert(severity, status, key, since, title, text, cmd):
         return {"severity": severity, "status": status, "since": clock(since),
-                "title": title, "text": text, "cmd": cmd, "remedy": "Check the service.",
+                "summary": title, "cause": text, "command": cmd, "remedy": "Check the service.",
                 **({"key": key} if key else {})}
     return [
         alert(0, "open", PAYMENTS, "02:41", "Calls to payments are blocked in eu",
@@ -46,11 +46,11 @@ def alerts():
 
 
 def annotations():
-    return [{"t": clock("01:22"), "kind": "operator", "user": "oncall",
+    return [{"time": clock("01:22"), "kind": "operator", "user": "oncall",
              "key": "eu/shop/deployment/search", "region": "eu",
-             "text": "set to 12", "short": "search set to 12"},
-            {"t": clock("02:34"), "kind": "bundle", "region": "eu", "user": "ci",
-             "text": "scale checkout on errors too", "short": "eu bundle 14"}]
+             "note": "set to 12", "label": "search set to 12"},
+            {"time": clock("02:34"), "kind": "bundle", "region": "eu", "user": "ci",
+             "note": "scale checkout on errors too", "label": "eu bundle 14"}]
 
 
 def wave(key, low, high, i):
@@ -78,7 +78,7 @@ def forecast(points):
                 round(factor * (300 + 150 * math.sin((i + lead) / 20)))
                 for i in range(points)]
     return {"signal": "request_rate", "load": curve(0, 1),
-            "expected": curve(2, 1.05), "provide": curve(2, 1.3)}
+            "expected": curve(2, 1.05), "provisioned": curve(2, 1.3)}
 
 
 def history(key, points=POINTS):
@@ -89,13 +89,13 @@ def history(key, points=POINTS):
                  wave(key, .001, .01, i) for i in range(points)]
         steps = [[0, "closed"]] + ([[8780, "open"], [9300, "half_open"],
                                     [9310, "open"]] if bad else [])
-        return {"from": FROM, "to": NOW, "step": 60, "known": FROM, "steps": steps,
+        return {"from": FROM, "to": NOW, "step": 60, "known_since": FROM, "steps": steps,
                 "current": {"error_rate": rates[-1]},
                 "signals": {"error_rate": rates}}
     slow = [wave(key, 200, 420, i) + (700 if key == CHECKOUT and i > incident_start else 0)
             for i in range(points)]
     slow[-50:-45] = [None] * 5
-    return {"from": FROM, "to": NOW, "step": 60, "known": FROM, "steps": target_steps(key),
+    return {"from": FROM, "to": NOW, "step": 60, "known_since": FROM, "steps": target_steps(key),
             "signals": {"p99_latency_ms": slow,
                         "error_rate": [wave(key, .001, .02, i)
                                        for i in range(points)]},
@@ -184,7 +184,7 @@ class FakeDashboardApi:
         return {"time": NOW, "leader": 2, "revision": 7, "agents": 212,
                 "reporting": 204, "healthy_since": NOW - 40000,
                 "health": "critical" if self.alerts else "healthy",
-                "alerts": self.alerts, "more": 0, "annotations": self.annotations,
+                "alerts": self.alerts, "problems_omitted": 0, "annotations": self.annotations,
                 "groups": list(groups.values())}
 
     def objects(self, query):
@@ -217,7 +217,7 @@ class FakeDashboardApi:
             "trace": [f"raw {step[1]}", *guard_lines, f"final {step[2]}"], **stored_input},
             **({"rules": {"overloaded": True, "limits": {"latency_ms": 800,
                                                       "error_rate": .03}},
-                "reason": {"desired_replicas": "data.scaling.desired_replicas is 8\n"
+                "explanation": {"desired_replicas": "data.scaling.desired_replicas is 8\n"
                         "  scaling/scaling.rego:61 holds and gives 8\n"}}
                if stored_input else {})}
 
@@ -229,17 +229,17 @@ class FakeDashboardApi:
 
         def divergence(key, at, summary, times):
             return {"key": key, "first": clock(at), "last": clock(at), "at": clock(at),
-                    "summary": summary, "verdict": "passed", "times": times}
+                    "summary": summary, "verdict": "passed", "ticks": times}
         periods = [[clock("00:00") + i * 1800, clock("00:30") + i * 1800, 180, 360,
                     *((300, 1800, 1260) if i in (2, 3, 4) else (0, 1800, 1800))]
                    for i in range(6)]
         divergences = [divergence(PAYMENTS, "02:41", "stays closed", 1),
                        divergence(CHECKOUT, "01:20", "7 -> 4 replicas", 540)]
         return {"eu": {"active": 14, "since": clock("02:34"),
-                       "rollout": {"version": 15, "step": "shadow", "phase": "going",
+                       "rollout": {"version": 15, "step": "shadow", "phase": "in_progress",
                                    "state": "running",
-                                   "release": {"shadow": "1h", "canary": "10m"},
-                                   "compared": {"periods": periods, "divergences": divergences}},
+                                   "rules": {"shadow": "1h", "canary": "10m"},
+                                   "comparison": {"periods": periods, "divergences": divergences}},
                        "versions": [
             version(15, clock("00:00"), "fewer replicas at night"),
             version(14, clock("02:34"), "scale checkout on errors too"),
@@ -317,7 +317,7 @@ class FakeDashboardApi:
         handler.send_header("Content-Type", "text/event-stream")
         handler.send_header("Connection", "close")
         handler.end_headers()
-        self.publish("now", self.overview(), [stream])
+        self.publish("overview", self.overview(), [stream])
         while (text := stream.get()) is not None:
             try:
                 handler.wfile.write(text.encode())

@@ -144,9 +144,9 @@ def test_anomaly_shows_icon_and_baseline(backend, chromium):
     key = "eu/shop/deployment/cart"
     backend.alerts.insert(3, {
         "severity": 1, "status": "anomaly", "key": key, "since": NOW - 600,
-        "title": "cart has an unusual desired count of 40 replicas",
-        "text": "The baseline is about 4 to 6 at this hour of the last 7 days.",
-        "cmd": f"regent explain target {key}"})
+        "summary": "cart has an unusual desired count of 40 replicas",
+        "cause": "The baseline is about 4 to 6 at this hour of the last 7 days.",
+        "command": f"regent explain target {key}"})
     chromium.open(backend.url)
     chromium.wait_for_text("cart has an unusual desired count of 40 replicas")
     assert chromium.run("document.querySelector('.alerts use[href=\"#anomaly\"]')"
@@ -177,7 +177,7 @@ def test_live_update_keeps_scroll_position_and_focus(backend, chromium):
     chromium.click("[data-copy='regent cluster status']")
     scroll_y = chromium.run("scrollY")
     backend.alerts = [{**n, "text": "It is new."} for n in backend.alerts]
-    backend.publish("now", backend.overview())
+    backend.publish("overview", backend.overview())
     chromium.wait_for_text("It is new.")
     assert chromium.run("scrollY") == scroll_y
     assert chromium.run(FOCUSED_TEXT).strip() == "regent cluster status"
@@ -251,9 +251,9 @@ def test_unauthenticated_user_is_prompted_for_token(backend, chromium):
 
 def test_html_in_api_text_is_escaped(backend, chromium):
     bad = "<img src=x onerror=alert(1)>\"'><script>document.title='no'</script>\u202e"
-    backend.alerts[0].update(title=bad, text=bad, cmd=bad)
-    backend.annotations[0].update(short=bad, text=bad, user=bad)
-    backend.publish("now", backend.overview())
+    backend.alerts[0].update(summary=bad, cause=bad, command=bad)
+    backend.annotations[0].update(label=bad, note=bad, user=bad)
+    backend.publish("overview", backend.overview())
     chromium.wait_for_text("<img src=x onerror=alert(1)>", "h1")
     chromium.wait_for_text("u202e", "h1")
     assert chromium.run("document.querySelectorAll('img, main script').length") == 0
@@ -269,8 +269,8 @@ def evidence_rows(chromium):
 
 def test_shadow_rollout_shows_divergence(backend, chromium):
     backend.alerts.append({"severity": 2, "status": "shadow", "region": "eu",
-                          "title": "Version 15 of eu runs in shadow"})
-    backend.publish("now", backend.overview())
+                          "summary": "Version 15 of eu runs in shadow"})
+    backend.publish("overview", backend.overview())
     chromium.wait_for_text("Version 15 of eu runs in shadow")
     chromium.click(".alerts a[href='#/policies/eu']")
     chromium.wait_for_text("running", ".rollout-steps [aria-current=step]")
@@ -648,7 +648,7 @@ def test_real_rollout_shows_the_same_evidence_as_the_cli(make_fleet, chromium, t
         fleet.regent_json("bundle", "push", str(tmp_path), "--region", "eu", *flags)
 
     def has_evidence():
-        compared = fleet.regent_json("rollout", "status")[0]["compared"]
+        compared = fleet.regent_json("rollout", "status")[0]["comparison"]
         return compared.get("divergences") and \
             compared.get("canary", {}).get("during", {}).get("calls")
     push(4)

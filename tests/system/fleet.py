@@ -506,7 +506,7 @@ class Agent(Process):
 
     def peek(self, name):
         """Returns the state of the circuit without consuming a half-open probe."""
-        return self.get("/v1/circuits/" + name + "?look")
+        return self.get("/v1/circuits/" + name + "?peek")
 
     def post(self, path, body):
         return http_get(self.http, path, "POST", json.dumps(body))

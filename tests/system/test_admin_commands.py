@@ -296,7 +296,7 @@ def test_target_put_show_list_delete(dev, tmp_path):
     assert result["desired"] == 2
     # A later decision may have advanced the row's own revision.
     assert result["changed"]["revision"] == put["revision"]
-    assert result["changed"]["by"].endswith("@1")
+    assert result["changed"]["user"].endswith("@1")
     rows = dev.regent_json("target", "list", "--region", "b1")
     assert [row["key"] for row in rows] == ["b1/shop/deployment/web"]
     response = dev.regent("target", "delete", "b1/shop/deployment/web")
@@ -335,7 +335,7 @@ def test_audit_log_lists_changed_fields(dev):
         assert dev.regent("target", "put", key, "-", "--note", note,
                           stdin=spec).code == OK
     [row] = dev.regent_json("audit", "list", "--limit", "1")
-    assert row["changes"] == [{"field": "max", "was": 6, "is": 4711}]
+    assert row["changes"] == [{"field": "max", "before": 6, "after": 4711}]
     output = dev.regent("audit", "list", "--limit", "1").out
     assert "max: 6 -> 4711" in output and "black friday" in output
 
@@ -416,13 +416,13 @@ def test_circuit_force_and_release(dev):
     assert result.code == OK, result
     output = dev.regent_json("circuit", "show", key)
     assert output["mode"] == "forced_open"
-    assert output["forced"]["note"] == "incident"
+    assert output["override"]["note"] == "incident"
     assert dev.regent("circuit", "force", key, "closed").code == OK
     assert dev.regent_json("circuit", "show", key)["mode"] == "forced_closed"
     assert dev.regent("circuit", "release", key).code == OK
     output = dev.regent_json("circuit", "show", key)
     assert output["mode"] not in ("forced_open", "forced_closed")
-    assert "forced" not in output
+    assert "override" not in output
 
 
 def test_terminal_escapes_in_notes_are_not_printed(dev):
@@ -479,7 +479,7 @@ def test_unique_key_suffix_is_accepted(dev):
     hour = (time.gmtime().tm_hour + 6) % 24
     assert dev.regent_json("circuit", "force", "alone", "open", "--until",
                            f"{hour:02}:00")["key"] == key
-    override = dev.regent_json("circuit", "show", "circuit/alone")["forced"]
+    override = dev.regent_json("circuit", "show", "circuit/alone")["override"]
     assert abs(override["until"] // 10 ** 9 % 86400 - hour * 3600) < 60 * SLOW
     for args in ("plot", "circuit"), ("decisions", "--target"):
         wait_until(lambda args=args: key in dev.regent(*args, "alone").out, 30, args)
@@ -623,7 +623,7 @@ def test_apply_creates_updates_and_prunes_objects(dev, tmp_path):
     changes = json.loads(apply("--prune", "--json"))
     assert [(c["change"], c["key"], c["fields"]) for c in changes] == [
         ("change", "g1/shop/deployment/web",
-         [{"field": "max", "was": 10, "is": 12}]),
+         [{"field": "max", "before": 10, "after": 12}]),
         ("delete", "g1/shop/circuit/pay", [])]
     assert sorted(specs()) == ["g1/shop/deployment/other",
                                "g1/shop/deployment/web"]

@@ -95,7 +95,7 @@ def test_agent_without_trusted_certificate_is_rejected(fleet):
         for intruder in intruders:
             intruder.start()
         for intruder in intruders:
-            wait_until(lambda a=intruder: any(row.get("why") for row in a.feed().get("tried", [])),
+            wait_until(lambda a=intruder: any(row.get("reason") for row in a.feed().get("connection_errors", [])),
                        30, lambda a=intruder: f"{a.name} reports an error: {a.log_text()}")
             feed = intruder.feed()
             assert not feed["enrolled"] and not feed["in_sync"], feed

@@ -82,7 +82,7 @@ PROBES = {
     ("GET", "/openapi.json"): lambda name: [("GET", "/openapi.json")],
     ("POST", "/v1/circuits/*"): lambda name: [("POST", f"/v1/circuits/{name}/check", "{}")],
     ("GET", "/v1/circuits/*"): lambda name: [
-        ("GET", f"/v1/circuits/{name}{query}") for query in ("", "?look", "?instance=i")],
+        ("GET", f"/v1/circuits/{name}{query}") for query in ("", "?peek", "?instance=i")],
     ("GET", "/v1/watch"): lambda name: [("GET", f"/v1/watch?circuits={name}")],
     ("POST", "/v1/outcomes"): lambda name: [("POST", "/v1/outcomes", b) for b in outcomes(name)],
     ("POST", "/v1/signals"): lambda name: [
@@ -113,7 +113,7 @@ def write_tokens(path, lines):
 
 def populate(root):
     assert root.request("bundle push", archive(POLICY + '\nword := "secret"\n'), region="eu",
-                        new_region=True, timeout_ms=60000)["code"] == "OK"
+                        create_region=True, timeout_ms=60000)["code"] == "OK"
     for space, targets, circuits, limits in (
             ("shop", {"web": "n3"}, ["pay", *ONE_WAY.values()], {}),
             ("shop2", {"vault": "n1", "secret": "n2"}, ["ledger", "secret"], {"agents": ["n1"]})):
@@ -125,7 +125,7 @@ def populate(root):
                        spec={"service": name, "max_concurrency": 7, **limits})
     for key in ("eu/shop/circuit/pay", "eu/shop2/circuit/secret"):
         root.write("circuit force", key=key, state="open")
-    root.write("role grant", who="team", role="admin", region="eu", namespace="shop")
+    root.write("role grant", principal="team", role="admin", region="eu", namespace="shop")
 
 
 @contextlib.contextmanager
@@ -246,7 +246,7 @@ def test_local_process_needs_no_token_but_cannot_use_an_invalid_one(fleet):
     assert get("/v1/circuits/secret", authorization="b" + token["authorization"][1:]) == 404
     assert get("/v1/circuits/secret", authorization="Basic YTpi") == 200
     for invalid in ("Bearer mistyped", "bearer mistyped", "Bearer", "mistyped"):
-        assert get("/v1/circuits/secret?look", authorization=invalid) == 401
+        assert get("/v1/circuits/secret?peek", authorization=invalid) == 401
         assert get("/v1/authz", authorization=invalid) == 429
     assert b"grpc-status: 16" in grpc("Bearer mistyped")
     agent.wait_log("refused an invalid bearer token")

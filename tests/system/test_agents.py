@@ -148,7 +148,7 @@ def test_duplicate_agent_id_runs_hook_only_once(fleet):
         wait_until(lambda a=agent: "another agent has the same ID" in a.log_text(),
                    30, f"{agent.name} logs the duplicate ID")
     wait_until(lambda: any(
-        row["agent"] == "a41-1" and row["heard"].get("twin")
+        row["agent"] == "a41-1" and row["liveness"].get("duplicate_id")
         for row in fleet.leader().regent_json("agent", "list")), 30,
                "agent list shows the duplicate ID")
     fleet.leader().wait_metric('regent_agent_duplicate_id{region="a41",agent="a41-1"}', bool)
@@ -188,7 +188,7 @@ def test_agent_list_shows_region_and_revision(fleet):
         return next((r for r in rows if r["agent"] == "a6-1"), None)
     assert wait_until(row, 30, "the agent is listed")["region"] == "a6"
     # An agent acknowledges only to the controller that it subscribes to.
-    wait_until(lambda: any(row.get("heard", {}).get("revision", 0) >= revision
+    wait_until(lambda: any(row.get("liveness", {}).get("revision", 0) >= revision
                            for c in fleet.controllers.values()
                            for row in c.regent_json("agent", "list")
                            if row["agent"] == "a6-1"), 30,
@@ -485,9 +485,9 @@ def test_agent_scoped_circuit_opens_only_on_failing_agent(fleet):
 
     wait_until(opened, 60, "the circuit opens")
     assert "local breaker" in failing.circuit("pay")["reason"]
-    local_breaker = failing.circuit("pay")["own"]
+    local_breaker = failing.circuit("pay")["local_breakers"]
     assert (local_breaker["state"], local_breaker["decided_by"]) == ("open", "thresholds")
-    assert local_breaker["why"] == "no bundle is loaded"
+    assert local_breaker["reason"] == "no bundle is loaded"
     assert healthy.circuit("pay")["allow"] is True
     row = fleet.regent_json("circuit", "show", circuit_key("c1"))
     assert row["state"] == "closed"
@@ -510,7 +510,7 @@ def test_policy_opens_local_breaker(fleet):
         wait_allow(agent, True)
 
     def local_breaker(agent):
-        return agent.circuit("pay").get("own", {})
+        return agent.circuit("pay").get("local_breakers", {})
 
     def opened():
         assert failing.outcomes({"circuit": "pay", "ok": False, "count": 5})

@@ -40,7 +40,7 @@ def test_backup_on_follower_is_audited_and_restore_keeps_the_log(fleet, tmp_path
     backup = str(tmp_path / "backup")
     result = remote(fleet, "ann", "backup", backup)
     assert result.code == OK, result
-    assert "ann" in [row["by"] for row in fleet.regent_json("audit", "list")
+    assert "ann" in [row["user"] for row in fleet.regent_json("audit", "list")
                      if row.get("event") == "backup"]
     fleet.regent_json("target", "set", KEY, "3")
     before = fleet.regent_json("audit", "verify")

@@ -55,7 +55,7 @@ def test_restore_reverts_cluster_and_agents_follow(make_fleet, tmp_path):
     wait_until(lambda: is_open(agent), 20, "the agent sees the restored circuit")
     old.wait_converged()
     after = second.status()
-    assert after["generation"] > before["generation"]
+    assert after["timeline"] > before["timeline"]
     assert after["revision"] > before["revision"]
     assert second.regent_json("bundle", "show", "--region", "eu")["version"] == 1
     row = second.regent_json("audit", "list", "--limit", "1")[0]

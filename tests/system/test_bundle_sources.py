@@ -86,7 +86,7 @@ def test_polled_bundle_is_activated_and_rollback_holds(fleet, tmp_path):
     assert result.code == OK, result
     wait_until(lambda: active(fleet, "p2").get("sha256") ==
                active(fleet, "p1")["sha256"], 30, "the first bundle is active")
-    assert active(fleet, "p2")["by"] == "regentd@1"
+    assert active(fleet, "p2")["user"] == "regentd@1"
     push(fleet, tmp_path, "p1", 4)
     wait_until(lambda: active(fleet, "p2")["version"] == 2, 30,
                "the second bundle is active")
@@ -124,7 +124,7 @@ def test_failed_poll_is_reported_and_keeps_active_bundle(fleet, tmp_path):
                    "a second poll fails")
         fleet.any().wait_log("kind=bundle key=p3 ")
         assert fleet.any().log_text().count("kind=bundle key=p3 ") == 1
-        assert fleet.regent("status", "--json").json()["pulls_failed"][0]["region"] == "p3"
+        assert fleet.regent("status", "--json").json()["failing_sources"][0]["region"] == "p3"
         server.status = 500
         wait_until(lambda: "HTTP status 500" in source_status(fleet, "p3")["error"]["text"],
                    30, "the error shows status 500")

@@ -30,7 +30,7 @@ def test_forwarded_write_records_receiving_member(cluster):
     for c in cluster.followers():
         put = c.regent_json("target", "put", target_key("f1", c.id), "-", stdin=SPEC)
         row = cluster.leader().regent_json("target", "show", put["key"])
-        assert row["changed"]["by"].endswith(f"@{c.id}")
+        assert row["changed"]["user"].endswith(f"@{c.id}")
 
 
 def test_follower_reads_its_own_writes(cluster):
@@ -191,7 +191,7 @@ class Writer(threading.Thread):
         assert not lost, f"{c.name} lost {lost} of {self.name}"
         if self.note:
             row = c.regent_json("circuit", "show", self.circuit)
-            assert int(row["forced"]["note"]) >= self.note, row
+            assert int(row["override"]["note"]) >= self.note, row
 
 
 class Load:

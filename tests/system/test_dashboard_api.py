@@ -91,7 +91,7 @@ def test_every_member_serves_dashboard_api(fleet):
         assert overview["leader"] == leader
         assert [group["name"] for group in overview["groups"]] == \
             ["eu/shop", "us/mail"]
-        assert "us new bundle" in [annotation["short"] for annotation in overview["marks"]]
+        assert "us new bundle" in [annotation["label"] for annotation in overview["annotations"]]
         first = api_get(c, "objects?limit=1")
         rest = api_get(c, "objects?after=" + first["next"])
         assert len(first["objects"] + rest["objects"]) == 3
@@ -105,7 +105,7 @@ def test_every_member_serves_dashboard_api(fleet):
         cluster = api_get(c, "cluster")
         assert len(cluster["members"]) == 3
         assert api_get(c, "agents")["count"] == 0
-        assert api_get(c, "whoami") == {"acts": False, "can_write": False, "roles": {"*": "viewer"}}
+        assert api_get(c, "whoami") == {"can_write": False, "roles": {"*": "viewer"}}
 
 
 def test_explain_returns_decision_at_given_time(fleet):
@@ -128,17 +128,17 @@ def test_event_stream_resumes_from_last_event_id(fleet):
     """Resuming with Last-Event-ID works on the leader and on a follower."""
     for c in (fleet.leader(), fleet.followers()[0]):
         events = Events(c)
-        event_id, overview = events.next("now")
+        event_id, overview = events.next("overview")
         assert overview["groups"]
         c.regent_json("target", "pause", WEB, "--note", "for a test")
-        assert events.next("audit")[1]["text"] == "for a test"
-        events.next("now", lambda overview: "override" in
-                    [alert["word"] for alert in overview["needs"]])
+        assert events.next("audit")[1]["note"] == "for a test"
+        events.next("overview", lambda overview: "override" in
+                    [alert["status"] for alert in overview["alerts"]])
         events.close()
         c.regent_json("target", "resume", WEB)
         events = Events(c, Last_Event_ID=event_id)
-        events.next("now", lambda overview: "override" not in
-                    [alert["word"] for alert in overview["needs"]])
+        events.next("overview", lambda overview: "override" not in
+                    [alert["status"] for alert in overview["alerts"]])
         events.close()
 
 
@@ -150,7 +150,7 @@ def test_event_streams_are_limited(fleet):
     assert extra.status == 503 and extra.response.headers["Retry-After"]
     extra.close()
     for stream in events:
-        assert stream.next("now")[1]["groups"]
+        assert stream.next("overview")[1]["groups"]
         stream.close()
 
     def has_room():

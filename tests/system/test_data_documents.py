@@ -230,7 +230,7 @@ def test_failed_poll_keeps_last_valid_document(fleet, source, tmp_path):
     wait_until(lambda: show_document(fleet, "sizes", *region_args).get("document") == {"web": 5},
                30, "the first poll succeeds")
     row = show_document(fleet, "sizes", *region_args)
-    assert row["by"].startswith("regentd@") and row["pull"]["url"]
+    assert row["user"].startswith("regentd@") and row["source"]["url"]
     # Each kind of failure is reported and keeps the last valid document.
     last = None
     for status, body, expected_error in (
@@ -253,7 +253,7 @@ def test_failed_poll_keeps_last_valid_document(fleet, source, tmp_path):
         'regent_document_pulls_total{document="d7/sizes",result="failed"}') > 3
     # A put stops the polling, so that the document is not overwritten.
     fleet.regent_json("data", "put", "sizes", "-", *region_args, stdin='{"web": 2}')
-    assert "pull" not in show_document(fleet, "sizes", *region_args)
+    assert "source" not in show_document(fleet, "sizes", *region_args)
     assert fleet.regent("data", "delete", "sizes", *region_args).code == OK
 
 
@@ -361,7 +361,7 @@ def test_oversized_documents_disable_agent_policy(tmp_path):
         wait_until(lambda: agent.metric("regent_agent_policy_refused") == 1, 30,
                    "the agent disables the policy")
         assert "the policy is disabled" in agent.get("/health")[
-            "policy"]["why"]
+            "policy"]["reason"]
         assert not allows(agent, "batch")
         fleet.regent_json("data", "delete", "big/3")
         wait_until(lambda: allows(agent, "batch"), 60, "the agent enables the policy again")

@@ -104,7 +104,7 @@ def test_pushed_policy_scales_target_out_and_in(fleet, tmp_path):
     explained = fleet.leader().regent_json("explain", "target", key)
     assert explained["object"]["desired"] == 1
     assert "desired_replicas" in json.dumps(explained["rules"])
-    conditions = explained["why"]["desired_replicas"].splitlines()
+    conditions = explained["explanation"]["desired_replicas"].splitlines()
     assert "desired_replicas is " in conditions[0] and len(conditions) <= 20, conditions
     assert any(" holds and gives " in line for line in conditions[1:]), conditions
     text = fleet.leader().regent("explain", "target", key, "-v").out
@@ -138,7 +138,7 @@ def test_group_shares_its_maximum_by_priority(fleet, tmp_path):
         size[row["key"]] = row["desired"]
         assert size[low] + 2 * size[high] <= 12, row
     replayed = fleet.leader().regent_json("replay", "--exact", "--region", "gr1")
-    assert replayed["decisions"] >= 3 and replayed["differ"] == 0, replayed
+    assert replayed["decisions"] >= 3 and replayed["differing"] == 0, replayed
 
 
 # -- Operator commands win races ----------------------------------------------
@@ -493,7 +493,7 @@ def test_observed_circuit_opens_without_denying(fleet, tmp_path):
 
     def opened():
         assert agent.outcomes(BAD)
-        return circuit.row()["machine"] == "open"
+        return circuit.row()["computed_state"] == "open"
 
     wait_until(opened, 90, "the computed state is open")
     assert circuit.row()["state"] == "closed"
@@ -518,7 +518,7 @@ def test_ineffective_shedding_is_audited_and_explained(fleet, tmp_path):
         leader = fleet.leader()
         assert "did not help" in leader.regent("explain", "circuit",
                                                circuit.key).out
-        assert len(audit_entries()) == 1 and audit_entries()[0]["by"].startswith("regentd@")
+        assert len(audit_entries()) == 1 and audit_entries()[0]["user"].startswith("regentd@")
 
 
 def test_half_open_circuit_limits_probes_under_load(fleet, tmp_path):

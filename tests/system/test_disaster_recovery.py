@@ -234,7 +234,7 @@ def test_agents_follow_a_survivor_that_missed_writes(make_fleet):
     leader.regent_json("target", "set", KEY, "2")
     wait_until(lambda: scaled_to(agent) == [2], 60, "2 replicas run")
     leader.regent_json("target", "resume", KEY)
-    wait_until(lambda: "pin" not in survivor.regent_json("target", "show", KEY), 30,
+    wait_until(lambda: "override" not in survivor.regent_json("target", "show", KEY), 30,
                "the survivor has the target")
     survivor.stop()
     fleet.leader().regent_json("target", "set", KEY, "4")

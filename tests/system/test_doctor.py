@@ -201,7 +201,7 @@ def quota_reached(fleet, c):
     def put(n):
         with Admin(c.socket, seconds=120) as session:
             code = session.request("data put", b"1", region="quota", path=f"d{n}",
-                                   new_region=True)["code"]
+                                   create_region=True)["code"]
         return code in ("OK", "LIMIT") and code
     assert any(wait_until(lambda: put(n), 60, "a response") == "LIMIT" for n in range(300))
     with reported(c, "quota_reached", "fails", "Delete unused documents", region="quota"):

@@ -54,7 +54,7 @@ def wait_delivered(agent, result):
 
 
 def assert_replays_exactly(fleet):
-    assert fleet.leader().regent_json("replay", "--exact")["differ"] == 0
+    assert fleet.leader().regent_json("replay", "--exact")["differing"] == 0
 
 
 def test_sizes_freeze_and_continue_from_the_live_size(fleet):
@@ -123,7 +123,7 @@ def test_own_override_returns_unless_it_has_expired(fleet):
 
     fleet.regent_json("target", "pause", *scope)
     assert "takes precedence" in fleet.regent("target", "set", key, "3", "--for", "1s").out
-    wait_until(lambda: "pin" not in show(fleet, key), 30, "the override expires")
+    wait_until(lambda: "override" not in show(fleet, key), 30, "the override expires")
     fleet.regent_json("target", "resume", *scope)
     wait_until(lambda: show(fleet, key)["desired"] == 7, 30, "the live size is adopted")
     assert 3 not in [call["desired"] for call in agent.hook_calls()]
@@ -181,7 +181,7 @@ def test_all_calls_pass_and_forced_circuit_returns(fleet):
     assert_always(lambda: all(fail(name)["allow"] for name in ("pay", "search", "later")), 4,
                   "failing calls are allowed")
     assert agent.circuit("pay")["settings"]["max_concurrency"] == 1000000
-    assert fleet.regent_json("circuit", "show", tripped)["machine"] == "closed"
+    assert fleet.regent_json("circuit", "show", tripped)["computed_state"] == "closed"
     newcomer = fleet.agent("e4-b", "e4", hook=())
     wait_until(lambda: newcomer.circuit("pay"), 30, "a new agent has the state")
     assert newcomer.circuit("pay")["allow"]

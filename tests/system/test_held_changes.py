@@ -75,8 +75,8 @@ def test_collapse_is_held_then_approved_and_rolled_back(fleet, tmp_path):
     agent = fleet.agent("put-1", "put")
     fleet.regent_json("target", "put", region.key, "-", stdin=json.dumps(
         {**SPEC, "settings": {**SPEC["settings"], "scale_up": {"stabilization": "10m"}}}))
-    trial = region.put(2, "--dry-run").json()["trial"]
-    assert trial["verdict"] == "failed" and trial["differs"][0]["then"] == "2"
+    trial = region.put(2, "--dry-run").json()["dry_run"]
+    assert trial["verdict"] == "failed" and trial["differences"][0]["candidate"] == "2"
     assert region.put(2, "--strict").code == REFUSED
     assert region.history() == ["active"]
     assert_held(region.put(2, "--yes"), "12 -> 2")

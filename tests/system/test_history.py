@@ -30,8 +30,8 @@ settings: {scale_down: {stabilization: 0}}
 def count_replayed(controller):
     """Replays all decisions, asserts that none differs, and returns their number."""
     result = controller.regent_json("replay", "--exact")
-    assert result["differ"] == result["of_other_versions"] == 0, result
-    assert result["not_known"] == 0, result["why_not"]
+    assert result["differing"] == result["other_versions"] == 0, result
+    assert result["unknown"] == 0, result["error"]
     return result["decisions"]
 
 
@@ -100,7 +100,7 @@ def test_exact_replay_matches_after_snapshots(make_fleet, tmp_path):
                    "the member installs a snapshot")
     fleet.wait_converged()
     for member in fleet.controllers.values():
-        assert member.regent_json("replay", "--exact", "--stale")["not_known"] > 0
+        assert member.regent_json("replay", "--exact", "--stale")["unknown"] > 0
         assert count_replayed(member) > before
 
 
@@ -143,7 +143,7 @@ def test_member_stores_the_documents_that_its_shutdown_left(make_fleet, tmp_path
     member.start()
     assert {path: path.read_bytes() for path in blobs} == blobs
     fleet.wait_converged()
-    assert member.regent_json("replay", "--exact", "--stale")["not_known"] == 0
+    assert member.regent_json("replay", "--exact", "--stale")["unknown"] == 0
 
 
 def test_history_command_supports_all_formats(fleet):
@@ -213,10 +213,10 @@ def test_backtest_reports_candidate_results(fleet, tmp_path):
         output = fleet.any().regent(*table, "-o", "json")
         return json.loads(output.out) if output.code == 0 else None
 
-    result = wait_until(lambda: (r := replayed()) and r["targets"][0]["others"] and r,
+    result = wait_until(lambda: (r := replayed()) and r["targets"][0]["differences"] and r,
                         60, "closed metric blocks are available")
-    assert result["would_be"]["replica_hours"] > result["was"]["replica_hours"]
-    assert result["targets"][0]["first"]["would_be"] <= 9, result
+    assert result["candidate"]["replica_hours"] > result["baseline"]["replica_hours"]
+    assert result["targets"][0]["first"]["candidate"] <= 9, result
     output = fleet.any().regent(*table)
     assert WEB in output.out and "1 of 1 targets" in output.out, output
     output = fleet.any().regent(*page)
@@ -227,7 +227,7 @@ def test_backtest_reports_candidate_results(fleet, tmp_path):
                                 "reversal > 5")
     assert output.code == 64 and "unknown name reversal" in output.err, output
     unchanged = fleet.any().regent_json("replay", "1", "--region", "eu")
-    assert unchanged["was"] == unchanged["would_be"], unchanged
+    assert unchanged["baseline"] == unchanged["candidate"], unchanged
     pushed = fleet.regent_json("bundle", "push", bundle, "--region", "eu",
                                "--no-activate")
     output = fleet.any().regent("bundle", "diff", "1", str(pushed["version"]),
@@ -253,10 +253,10 @@ def with_baseline(backup, baseline):
         key = backup[offset + 7:offset + 7 + key_len]
         row = backup[offset + 7 + key_len:][:row_len]
         offset += 7 + key_len + row_len
-        if wire.pack("usual") in row:
+        if wire.pack("baseline") in row:
             target = wire.Reader(row[1:]).value()
-            hour = target["usual"].split()[0]
-            row = row[:1] + wire.pack({**target, "usual": f"{hour} {baseline}"})
+            hour = target["baseline"].split()[0]
+            row = row[:1] + wire.pack({**target, "baseline": f"{hour} {baseline}"})
         patched += struct.pack(">BHI", backup[offset - 7 - key_len - row_len],
                                key_len, len(row)) + key + row
     return patched + hashlib.sha256(patched).digest()
@@ -271,7 +271,7 @@ def test_target_far_from_baseline_is_flagged_as_anomaly(make_fleet, tmp_path):
     fleet.regent_json("bundle", "push", bundle, "--region", "eu")
     fleet.regent_json("target", "put", WEB, "-",
                       stdin="min: 1\nmax: 50\nreplicas: 20\n")
-    wait_until(lambda: "usual" in fleet.regent_json("target", "show", WEB), 30,
+    wait_until(lambda: "baseline" in fleet.regent_json("target", "show", WEB), 30,
                "the target has a baseline")
     fleet.regent_json("backup", str(file))
     assert "unusual" not in fleet.regent("status").out
@@ -288,7 +288,7 @@ def test_target_far_from_baseline_is_flagged_as_anomaly(make_fleet, tmp_path):
     shown = fleet.regent("target", "show", WEB).out
     assert "desired" in shown and not re.search(r"^(baseline|memory)\b", shown, re.M), shown
     assert "anomaly: baseline is about 4" in fleet.regent("explain", "target", WEB).out
-    assert fleet.regent_json("target", "show", WEB)["status"]["unusual"] in baseline_text
+    assert fleet.regent_json("target", "show", WEB)["status"]["anomaly"] in baseline_text
     assert f'regent_target_anomaly{{target="{WEB}"}} 1\n' in \
         http_get(fleet.any().http, "/metrics")[1]
-    assert fleet.any().regent_json("replay", "--exact")["differ"] == 0
+    assert fleet.any().regent_json("replay", "--exact")["differing"] == 0

@@ -269,7 +269,7 @@ def test_dashboard_api_enforces_roles(fleet, listeners):
                "the overview has both regions")
     wait_until(lambda: [group["name"] for group in get("overview", pki=dan)["groups"]]
                == ["eu/shop"], 10, "dan sees only region eu")
-    assert get("whoami", pki=dan) == {"acts": True, "can_write": True, "name": "dan",
+    assert get("whoami", pki=dan) == {"can_write": True, "name": "dan",
                                    "roles": {"eu": "operator"}}
 
     def act(region, **headers):
@@ -284,7 +284,7 @@ def test_dashboard_api_enforces_roles(fleet, listeners):
     assert act("eu", **same_origin)[0] == 200
     newest = [row for row in fleet.regent_json("audit", "list")
               if row.get("command") == "pin_target"][0]
-    assert (newest["by"], newest["note"]) == ("dan", "a sale")
+    assert (newest["user"], newest["note"]) == ("dan", "a sale")
     # An operator may abort a rollout, of which there is none, but not advance one.
     for action, status in (("approve", 403), ("promote", 403), ("abort", 404)):
         response = controller.request(

@@ -75,8 +75,8 @@ def hook_runs(log, phase):
 
 def is_actuated(fleet, region, size):
     current = row(fleet, region)
-    return current.get("done", {}).get("desired") == size and \
-        current["done"]["revision"] == current["revision"]
+    return current.get("last_actuation", {}).get("desired") == size and \
+        current["last_actuation"]["revision"] == current["revision"]
 
 
 def assert_once_and_in_order(log):

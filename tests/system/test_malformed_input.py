@@ -239,12 +239,12 @@ def bad_messages():
                      **report),
         wire.message("report", buckets=[], **{**report, "agent": b"\xff"}),
         wire.message("hello", protocol=1, program="x"),
-        wire.message("catch_up", agent="a", region="\0" * 900, generation=0,
+        wire.message("catch_up", agent="a", region="\0" * 900, timeline=0,
                      revision=0, part=1 << 60),
         wire.message("fetch", agent="a", sha256="x", offset=1 << 63),
         wire.message("fetch", agent="a", sha256="0" * 64, offset=0),
-        wire.message("ack", agent="a" * 3000, region="g", generation=0,
-                     revision=(1 << 64) - 1, refused=3, why="no" * 4000),
+        wire.message("ack", agent="a" * 3000, region="g", timeline=0,
+                     revision=(1 << 64) - 1, rejected_revision=3, reason="no" * 4000),
         wire.message("bye", agent="", epoch=0),
     ]
 

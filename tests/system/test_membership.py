@@ -16,7 +16,7 @@ def status(c):
 def is_cluster_healthy(c, *ids):
     code, rows = status(c)
     return code == OK and sorted(rows) == sorted(ids) and \
-        not any("part" in row for row in rows.values())
+        not any("membership" in row for row in rows.values())
 
 
 def has_target(c):
@@ -60,7 +60,7 @@ def test_membership_changes_keep_cluster_available(make_fleet):
     two.regent_json("cluster", "add", "4", address, "--note", "more")
     two.regent_json("cluster", "add", "4", address)  # Adding it again is idempotent.
     _, rows = status(one)
-    assert rows[4]["part"] == "spare", rows
+    assert rows[4]["membership"] == "spare", rows
     fleet.controllers[4] = four.start()
     wait_until(lambda: is_cluster_healthy(one, 1, 2, 3, 4), 60, "four members vote")
     assert has_target(four)

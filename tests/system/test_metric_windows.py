@@ -79,7 +79,7 @@ def window_status(controller):
 
 
 def has_coverage(controller, seconds):
-    return window_status(controller).get("known_s", 0) >= seconds
+    return window_status(controller).get("window_coverage_s", 0) >= seconds
 
 
 def push_sized_by_samples(fleet, folder, samples):
@@ -106,12 +106,12 @@ def test_windows_survive_controller_kill(make_fleet, tmp_path):
         wait_until(lambda: reporter.sent >= 200, 60, "200 calls are reported")
     # No more reports follow, so the data after the restart must come from disk.
     wait_until(lambda: has_coverage(controller, 28), 30, "the reports are persisted")
-    before = window_status(controller)["known_s"]
+    before = window_status(controller)["window_coverage_s"]
     controller.kill()
     controller.start()
     fleet.leader()
     status = controller.status()
-    assert status["signals"]["known_s"] >= before - 5, status
+    assert status["signals"]["window_coverage_s"] >= before - 5, status
     assert status["signals"]["keys"] == 1
     controller.wait_log(" keys=1")
     push_sized_by_samples(fleet, str(tmp_path), 150)
@@ -132,7 +132,7 @@ def test_member_without_metric_blocks_backfills_from_peer(make_fleet):
     follower.wait_log("backfilled metric windows")
     # The coverage exceeds the member's uptime.
     status = follower.status()
-    assert status["signals"]["known_s"] > status["uptime_s"] + 10, status
+    assert status["signals"]["window_coverage_s"] > status["uptime_s"] + 10, status
 
 
 def test_agent_clock_skew_is_reported(dev):
@@ -143,7 +143,7 @@ def test_agent_clock_skew_is_reported(dev):
         rows = [r for r in dev.regent_json("agent", "list")
                 if r["agent"] == "slow-clock"]
         fleet_row.update(rows[0] if rows else {})
-        return fleet_row.get("heard", {}).get("skew_s", 0) == 40
+        return fleet_row.get("liveness", {}).get("skew_s", 0) == 40
 
     agent = dev.agent("slow-clock", "eu")
     wait_until(lambda: any(r["agent"] == "slow-clock"
@@ -262,4 +262,4 @@ def test_failed_scrape_is_shown_and_blocks_scale_in(make_fleet, tmp_path):
     finally:
         exporter.close()
     replayed = fleet.leader().regent_json("replay", "--exact")
-    assert replayed["decisions"] > 0 and replayed["differ"] == 0, replayed
+    assert replayed["decisions"] > 0 and replayed["differing"] == 0, replayed

@@ -21,7 +21,7 @@ def put_target(fleet, key):
 
 
 def find_override(fleet, key):
-    rows = fleet.regent("status", "--json").json()["held"]
+    rows = fleet.regent("status", "--json").json()["overrides"]
     return next((row for row in rows if row["key"] == key), None)
 
 
@@ -30,11 +30,11 @@ def test_pause_is_displayed_and_expires(fleet):
     result = fleet.regent("target", "pause", key, "--for", "6m", "--note",
                          "incident 42", "--json")
     assert result.code == OK, result
-    override = fleet.regent_json("target", "show", key)["pin"]
+    override = fleet.regent_json("target", "show", key)["override"]
     assert override["kind"] == "pause" and override["replicas"] == 4
-    assert override["note"] == "incident 42" and "@" in override["by"]
+    assert override["note"] == "incident 42" and "@" in override["user"]
     assert override["until"] - override["time"] == 360 * 10 ** 9
-    assert find_override(fleet, key)["pin"] == override
+    assert find_override(fleet, key)["override"] == override
     assert "incident 42" in fleet.regent("status").out
     assert "pause" in fleet.regent("target", "list", "--region", "p1").out
 
@@ -43,7 +43,7 @@ def test_pause_is_displayed_and_expires(fleet):
         return "override: " in text and "override 4 (paused by" in text
     wait_until(explained, 20, "explain shows the override")
     assert fleet.regent("target", "pause", key, "--for", "2s").code == OK
-    wait_until(lambda: "pin" not in fleet.regent_json("target", "show", key), 30,
+    wait_until(lambda: "override" not in fleet.regent_json("target", "show", key), 30,
                "the pause expires")
     assert find_override(fleet, key) is None
     rows = fleet.regent("decisions", "--target", key, "--json").lines()
@@ -61,7 +61,7 @@ def test_set_fixes_size_within_bounds(fleet):
         assert fleet.regent("target", "set", "--", key, n).code == USAGE
     assert fleet.regent_json("target", "show", key)["desired"] == 7
     assert fleet.regent("target", "resume", key, "--note", "over").code == OK
-    assert "pin" not in fleet.regent_json("target", "show", key)
+    assert "override" not in fleet.regent_json("target", "show", key)
     result = fleet.regent("target", "resume", key)
     assert result.code == REFUSED, result
 
@@ -73,7 +73,7 @@ def test_invalid_duration_is_rejected(fleet, args):
     key = put_target(fleet, "p3/shop/deployment/web")
     result = fleet.regent("target", "pause", key, *args)
     assert result.code in (REFUSED, USAGE), result
-    assert "pin" not in fleet.regent_json("target", "show", key)
+    assert "override" not in fleet.regent_json("target", "show", key)
 
 
 def test_override_of_unknown_target_is_not_found(fleet):
@@ -90,12 +90,12 @@ def test_timed_circuit_override_expires(fleet):
                          "--note", "drill")
     assert result.code == OK, result
     assert fleet.regent_json("circuit", "show", key)["mode"] == "forced_open"
-    assert find_override(fleet, key)["forced"]["note"] == "drill"
+    assert find_override(fleet, key)["override"]["note"] == "drill"
     assert fleet.regent("circuit", "force", key, "open", "--for",
                        "2s").code == OK
     wait_until(lambda: fleet.regent_json("circuit", "show", key)["mode"] == "auto",
                30, "the override expires")
-    assert "forced" not in fleet.regent_json("circuit", "show", key)
+    assert "override" not in fleet.regent_json("circuit", "show", key)
     assert find_override(fleet, key) is None
 
 
@@ -124,13 +124,13 @@ def test_override_survives_leader_change(make_fleet):
     # The override must outlast the election.
     assert fleet.regent("target", "set", key, "8", "--for",
                         f"{15 * SLOW:.0f}s").code == OK
-    override = fleet.regent_json("target", "show", key)["pin"]
+    override = fleet.regent_json("target", "show", key)["override"]
     fleet.leader().kill()
     fleet.leader()
     # A follower's applied state can lag slightly.
-    wait_until(lambda: fleet.regent_json("target", "show", key).get("pin") == override, 30,
+    wait_until(lambda: fleet.regent_json("target", "show", key).get("override") == override, 30,
                "the override is visible after the election")
-    wait_until(lambda: "pin" not in fleet.regent_json("target", "show", key), 60,
+    wait_until(lambda: "override" not in fleet.regent_json("target", "show", key), 60,
                "the new leader expires the override")
 
 
@@ -151,7 +151,7 @@ reasons contains "six are enough"
     assert fleet.regent("target", "pause", key, "--note", "look").code == OK
     explanation = wait_until(lambda: (e := fleet.regent_json("explain", "target", key))
                              .get("newest") and e, 30, "explain shows the pause")
-    assert explanation["object"]["pin"]["note"] == "look"
+    assert explanation["object"]["override"]["note"] == "look"
     assert any(line.startswith("override 6 (paused by")
                for line in explanation["newest"]["trace"])
     decision = explanation["decision"]
@@ -186,7 +186,7 @@ desired_replicas := 9 if input.metrics.request_rate > 5
         assert now["desired"] == 4 and now["failure"] == "undefined", now
         assert now["input"]["metrics"] == {} and "proposed" not in now
         assert now["trace"][-1] == "final 4"
-        assert "input.metrics.request_rate" in now["why"]["desired_replicas"]
+        assert "input.metrics.request_rate" in now["explanation"]["desired_replicas"]
         text = controller.regent("explain", "target", key, "-v").out
         for part in ("now: 4 desired", "metrics: none",
                      "current input: {", "current conditions:\n"):
@@ -222,7 +222,7 @@ def test_override_is_audited_with_user_and_note(fleet):
                                                 "pin_target"]
     override = rows[1]
     assert override["key"] == key and override["note"] == "audit me"
-    assert override["asked"] == {"replicas": 3, "for_ns": 3600 * 10 ** 9}
-    assert "@" in override["by"] and override["hash"] == rows[0]["previous"]
+    assert override["args"] == {"replicas": 3, "for_ns": 3600 * 10 ** 9}
+    assert "@" in override["user"] and override["hash"] == rows[0]["previous"]
     result = fleet.regent("audit", "list", "--limit", "5").out
     assert "  3 for 1h  " in result and "audit me" in result

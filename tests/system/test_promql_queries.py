@@ -148,7 +148,7 @@ def test_empty_result_is_not_treated_as_zero(fleet, exporter):
     wait_until(lambda: show(fleet, key)["desired"] == 7, 40, "62 / 10")
     exporter.body = b"other 1\n"
     wait_until(lambda: fleet.leader().metric(
-        'regent_queries_total{result="nothing"}') > 0, 40,
+        'regent_queries_total{result="empty"}') > 0, 40,
                "a query returns an empty vector")
     wait_until(lambda: "returned no result" in json.dumps(latest_trace(fleet, key)), 40,
                "the policy result is undefined")
@@ -168,7 +168,7 @@ def test_result_with_several_series_is_ignored(fleet, exporter):
     key = put_target(fleet, "q3/shop/deployment/worker",
                      queue_depth='queue_depth{q=~"a|b"}')
     wait_until(lambda: fleet.leader().metric(
-        'regent_queries_total{result="many"}') > 2, 40,
+        'regent_queries_total{result="multiple"}') > 2, 40,
                "the multi-series results are counted")
     assert show(fleet, key)["desired"] == 2
     assert fleet.regent("target", "delete", key).code == OK

@@ -247,9 +247,9 @@ def test_changes_record_user_name(fleet):
     assert c.regent("target", "put", key, "-", stdin=SPEC).code == OK
     assert remote(fleet, "ann", "target", "set", key, "3").code == OK
     result = c.regent_json("target", "show", key)
-    assert result["changed"]["by"] == result["pin"]["by"] == "ann"
+    assert result["changed"]["user"] == result["override"]["user"] == "ann"
     rows = [r for r in c.regent_json("audit", "list") if r.get("key") == key]
-    assert [r["by"] for r in rows] == ["ann", f"{LOCAL_USER}@{c.id}"]
+    assert [r["user"] for r in rows] == ["ann", f"{LOCAL_USER}@{c.id}"]
     assert "ann" in c.regent("explain", "target", key).out
     assert "ann" in c.regent("status").out
 
@@ -308,9 +308,9 @@ def test_role_applies_only_in_its_region(fleet, tmp_path):
     assert result.code in (OK, NOTFOUND) and "role" not in result.err, result
     # Every role can read the status, but overrides are filtered by region.
     assert remote(fleet, "ann", "target", "pause", other_key).code == OK
-    overrides = remote(fleet, "olaf", "status", "--json").json()["held"]
+    overrides = remote(fleet, "olaf", "status", "--json").json()["overrides"]
     assert other_key not in [row["key"] for row in overrides]
-    overrides = remote(fleet, "ann", "status", "--json").json()["held"]
+    overrides = remote(fleet, "ann", "status", "--json").json()["overrides"]
     assert other_key in [row["key"] for row in overrides]
 
 
@@ -324,7 +324,7 @@ def test_denied_writes_are_audited(fleet):
 
     def refusals():
         rows = fleet.any().regent_json("audit", "list")
-        return [r for r in rows if r["by"] == "vera"]
+        return [r for r in rows if r["user"] == "vera"]
     wait_until(lambda: len(refusals()) == len(fleet.controllers), 10,
                "the audit log has all denials")
     assert all(r["event"] == "refused" and r["key"] == key
@@ -342,7 +342,7 @@ def test_author_role_pushes_bundle_to_its_region(fleet, tmp_path):
     result = remote(fleet, "ci", "bundle", "push", bundle, "--region", "eu",
                     server=servers)
     assert result.code == OK, result
-    assert fleet.any().regent_json("bundle", "list")[0]["by"] == "ci"
+    assert fleet.any().regent_json("bundle", "list")[0]["user"] == "ci"
 
 
 def test_revoking_role_ends_follow_stream(fleet):
@@ -368,7 +368,7 @@ def test_daemon_owner_cannot_be_locked_out(fleet):
     grant(fleet, local_user, "viewer")
     key = "eu/a/deployment/owner"
     assert c.regent("target", "put", key, "-", stdin=SPEC).code == OK
-    for user in {row["who"] for row in c.regent_json("role", "list")} - {"ann"}:
+    for user in {row["principal"] for row in c.regent_json("role", "list")} - {"ann"}:
         assert c.regent("role", "revoke", user).code == OK
     assert c.regent("target", "delete", key).code == OK
     assert c.regent("role", "revoke", "nobody").code == NOTFOUND

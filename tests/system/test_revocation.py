@@ -99,7 +99,7 @@ def wait_in_sync(agent):
 
 
 def wait_refused(agent):
-    wait_until(lambda: "revoked" in str(agent.feed().get("tried")), 60,
+    wait_until(lambda: "revoked" in str(agent.feed().get("connection_errors")), 60,
                lambda: f"{agent.name} reports a revocation: {agent.feed()}")
 
 
@@ -178,7 +178,7 @@ def test_deleted_agent_needs_new_certificate(fleet):
 
 def test_restore_keeps_revocations(fleet, make_fleet, tmp_path):
     def roles(cluster):
-        return {row["who"]: row["role"] for row in cluster.regent_json("role", "list")}
+        return {row["principal"]: row["role"] for row in cluster.regent_json("role", "list")}
     backup, bob = str(tmp_path / "backup"), operator(fleet, "bob")
     operator(fleet, "cat")
     fleet.regent_json("pki", "revoke", "--serial", "00:AB")

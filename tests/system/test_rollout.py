@@ -65,13 +65,13 @@ def test_rollout_completes_despite_leader_kill(fleet):
     leader.kill()
     wait_until(lambda: fleet.find_leader() not in (None, leader), 30,
                "another member becomes leader")
-    wait_until(lambda: report("t0") and rollout(fleet)["course"] == "done", 60,
+    wait_until(lambda: report("t0") and rollout(fleet)["phase"] == "done", 60,
                "the rollout completes")
     wait_until(lambda: desired(fleet) == [5] * 6, 60, "all targets are scaled")
     # Both leaders recorded when and for which targets the candidate diverged.
-    for comparison in (step["compared"] for step in rollout(fleet)["passed"]):
+    for comparison in (step["comparison"] for step in rollout(fleet)["completed_steps"]):
         assert sum(period[2] for period in comparison["periods"]) == comparison["ticks"], comparison
-        assert sorted((row["key"], row["now"], row["then"]) for row in comparison["most"]) == \
+        assert sorted((row["key"], row["current"], row["candidate"]) for row in comparison["divergences"]) == \
             [(key, 4, 5) for key in KEYS], comparison
     leader.start()
     fleet.wait_converged()
@@ -91,7 +91,7 @@ def test_divergent_candidate_stops_rollout(fleet):
     wait_until(lambda: history_length_s(fleet) >= 30, 120, "30 s of history exist")
     assert push(fleet, 20)["step"] == "replay"
     before = rollout(fleet)["active"]
-    wait_until(lambda: rollout(fleet)["course"] == "stopped", 60, "the rollout stops")
+    wait_until(lambda: rollout(fleet)["phase"] == "stopped", 60, "the rollout stops")
     result = fleet.any().regent("rollout", "status")
     assert re.search(r"Replay   FAILED   t\d: \d -> 20 replicas", result.out), result
     assert "in eu has stopped" in fleet.any().regent("status").out
@@ -101,7 +101,7 @@ def test_divergent_candidate_stops_rollout(fleet):
                                   "--force", "--note", "a sale")
     assert response.code == OK, response
     # The candidate still diverges, so the next step stops it too.
-    wait_until(lambda: rollout(fleet)["course"] == "stopped", 60, "the rollout stops again")
+    wait_until(lambda: rollout(fleet)["phase"] == "stopped", 60, "the rollout stops again")
     result = fleet.any().regent("rollout", "status")
     assert re.search(r"Shadow   FAILED   t\d: \d -> 20 replicas", result.out), result
     assert "by root@1: a sale" in result.out, result
@@ -109,4 +109,4 @@ def test_divergent_candidate_stops_rollout(fleet):
     assert rollout(fleet)["active"] == before
     assert "a sale" in fleet.any().regent("audit", "list").out
     # Exact replay evaluates canary decisions with the canary version.
-    assert fleet.any().regent_json("replay", "--exact")["differ"] == 0
+    assert fleet.any().regent_json("replay", "--exact")["differing"] == 0

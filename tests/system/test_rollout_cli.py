@@ -126,7 +126,7 @@ def test_approved_large_change_is_promoted(region):
     assert result.code == OK and "Canary" in result.err, result
     row = result.json()
     assert (row["state"], row["approval"]) == ("promoted", "a sale"), row
-    assert row["release"]["watch"] == "2h"
+    assert row["rules"]["watch"] == "2h"
 
 
 @pytest.mark.parametrize("flags", [(), ENDLESS])

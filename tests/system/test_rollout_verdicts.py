@@ -51,7 +51,7 @@ CASES = {
                         "inconclusive", "which is idle", idle=("cart",)),
     "harmless": Case(SHORT, {"scaling": SMALLER}, "promoted"),
     "rule": Case(CANARY, {"scaling": SMALLER}, "failed", "too slow", harm={"duration_ms": 80},
-                 baseline={"deny": "input.compared.canary.during.p99_latency_ms > 40"}),
+                 baseline={"deny": "input.comparison.canary.during.p99_latency_ms > 40"}),
     "errors": Case(CANARY, {"scaling": SMALLER}, "failed", "error rate 0% ->", harm={"ok": False}),
     "latency": Case(CANARY, {"scaling": CART % 7}, "failed", "cart: p", harm={"duration_ms": 9000}),
 }
@@ -154,7 +154,7 @@ def test_watch_keeps_added_capacity(regions):
                              "--timeout", "50s", stdin="40")
 
     def verdicts():
-        return {row["verdict"] for row in region.status()["compared"].get("most", [])
+        return {row["verdict"] for row in region.status()["comparison"].get("divergences", [])
                 if "-> 40" in row["summary"]}
     assert wait_until(verdicts, 60, "the difference is listed") == {"passed"}
 

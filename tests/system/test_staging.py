@@ -60,7 +60,7 @@ def test_bundle_cannot_switch_staging_off(fleet, tmp_path):
         assert "stay in force" in region.push(**settings).err
         rollout = region.rollout()
         assert rollout["step"] == "shadow" and not {0, "0s"} & {
-            rollout["release"].get("canary"), rollout["release"].get("min_replicas_percent")}
+            rollout["rules"].get("canary"), rollout["rules"].get("min_replicas_percent")}
         region.promote()
     assert "ends the watch of version 5" in region.run("bundle", "activate", "--version", "1").err
     assert region.rollout()["active"] == 5
@@ -83,7 +83,7 @@ def test_first_bundle_of_a_staged_region_is_staged(fleet, tmp_path, name, baseli
         fleet.regent_json(*push_default, "--approve", "intended")
     assert baseline in region.push("--shadow", "2h").err
     rollout = region.rollout()
-    assert (rollout["active"], rollout["version"], rollout["release"]["shadow"]) == (1, 2, "2h")
+    assert (rollout["active"], rollout["version"], rollout["rules"]["shadow"]) == (1, 2, "2h")
 
 
 @pytest.mark.parametrize("name, undo", [("plain", "bundle rollback"), ("watched", "rollout abort")])
@@ -104,7 +104,7 @@ def test_rollback_restores_capacity(fleet, tmp_path, name, undo):
     wait_until(lambda: "restore 12 (version 2 was rolled back)" in
                fleet.any().regent("history", "target", region.key, "-o", "json").out, 60,
                "the history says why")
-    assert fleet.regent_json("replay", "--exact")["differ"] == 0
+    assert fleet.regent_json("replay", "--exact")["differing"] == 0
 
 
 def test_polled_bundle_is_staged_and_stays_rolled_back(fleet, tmp_path):
@@ -126,7 +126,7 @@ def test_polled_bundle_is_staged_and_stays_rolled_back(fleet, tmp_path):
 
 def test_setting_is_audited_backed_up_and_deleted(fleet, tmp_path):
     def setting():
-        return next((row["staging"], row.get("release"))
+        return next((row["staging"], row.get("rules"))
                     for row in fleet.regent_json("region", "list") if row["region"] == "empty")
 
     command = ("region", "set", "empty", "--create-region", "--staging")

@@ -44,22 +44,22 @@ PEM = "-----BEGIN PUBLIC KEY-----"
 READS = {
     **dict.fromkeys((
         "read", "status", "cluster status", "member status", "region list", "target show",
-        "target find", "circuit show", "rollout list", "board now", "board alone",
-        "health", "health alone",
-        "board agents", "board bundles", "history signals"), [{}]),
+        "target find", "circuit show", "rollout list", "dashboard overview", "dashboard overview local",
+        "health", "health local",
+        "dashboard agents", "dashboard bundles", "history signals"), [{}]),
     **dict.fromkeys((
         "target list", "circuit list", "agent list", "role list", "key list", "data list",
         "bundle list", "bundle pull list", "audit list", "decisions"), [{}, {"limit": 1}]),
     "notify list": [{}],
     "resource status": [{}],
-    "board files": [{"version": 1}],
-    "board history": [{}, {"begin": 1}],
-    "board objects": [{}, {"group": "eu2/shop2"}, {"limit": 1}],
+    "dashboard files": [{"version": 1}],
+    "dashboard history": [{}, {"begin": 1}],
+    "dashboard objects": [{}, {"group": "eu2/shop2"}, {"limit": 1}],
     "bundle show": [{}, {"version": 1}],
     "data show": [{"path": "shop/doc"}, {"path": "shop/doc", "version": 1}],
     "data history": [{"path": "shop/doc"}],
     "explain": [{}, {"at": 2**32}],
-    "history": [{"whole": True, "minutes": True}],
+    "history": [{"with_inputs": True, "checkpoints": True}],
     "history named": [{"version": 1}, {"digest": DIGEST}],
     "report": [{"period_s": 3600}, {"period_s": 2**62, "namespace": "shop2"}],
     "watch": [{"since": 0}],
@@ -74,7 +74,7 @@ OBJECT_WRITES = {
     "circuit put": {"spec": {"service": "other"}},
     "circuit force": {"state": "closed"},
 }
-ROLE_WRITES = {"role grant": {"who": "friend", "role": "admin"}, "role revoke": {"who": "owner"}}
+ROLE_WRITES = {"role grant": {"principal": "friend", "role": "admin"}, "role revoke": {"principal": "owner"}}
 REGION_WRITES = {
     **dict.fromkeys(("rollout approve", "rollout promote"), {"note": "intended"}),
     "region set": {"mode": "bundle"},
@@ -132,7 +132,7 @@ class User(wire.Admin):
     """An operator with a role, and an open session on the remote admin port."""
 
     def __init__(self, fleet, name, role, **scope):
-        fleet.root.write("role grant", who=name, role=role, **scope)
+        fleet.root.write("role grant", principal=name, role=role, **scope)
         self.fleet, self.name, self.number = fleet, name, 0
         self.pki = fleet.issue(f"operator/{name}")
         self.tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
@@ -205,7 +205,7 @@ def populate(root):
     note = {"note": "secret"}
     for region, extra in (("eu", ""), ("eu2", '\nword := "secret"\n')):
         assert root.request("bundle push", archive(POLICY + extra), region=region, note=extra,
-                            new_region=True, timeout_ms=60000)["code"] == "OK"
+                            create_region=True, timeout_ms=60000)["code"] == "OK"
         root.write("target put", key=f"{region}/shop/deployment/web", spec=SPEC)
         root.write("circuit put", key=f"{region}/shop/circuit/pay", spec={"service": "pay"})
     root.write("target put", key=TARGET, spec={**SPEC, "labels": {"a": "secret"}}, **note)
@@ -213,8 +213,8 @@ def populate(root):
     root.write("circuit put", key=CIRCUIT, spec={"service": "secret"}, **note)
     root.write("target put", key="secret/shop/deployment/web", spec=SPEC)
     root.request("agent register", agent="n1", region="eu2", program="secret")
-    root.write("role grant", who="owner", role="admin", region="eu2", namespace="shop2", **note)
-    root.write("role grant", who="owner", role="viewer", region="eu2", **note)
+    root.write("role grant", principal="owner", role="admin", region="eu2", namespace="shop2", **note)
+    root.write("role grant", principal="owner", role="viewer", region="eu2", **note)
     # The path makes the document look like an object of the team's namespace.
     assert root.request("data put", b'"secret"', region="eu2", path="shop/doc",
                         timeout_ms=60000, **note)["code"] == "OK"
@@ -245,7 +245,7 @@ def fleet(tmp_path_factory):
         populate(fleet.root)
         fleet.agent("secret", "eu2", hook=())
         wait_until(lambda: len(fleet.root.request("agent list")["result"]) == 2 and
-                   fleet.root.request("board now")["result"]["reporting"], 30, "the agent reports")
+                   fleet.root.request("dashboard overview")["result"]["reporting"], 30, "the agent reports")
         yield fleet
 
 
@@ -255,8 +255,8 @@ def victim_state(root):
         scope = row.get("key") or f"{row['region']}/{row.get('namespace')}/"
         return not scope.startswith(("eu/", "eu2/shop/"))
 
-    fields = ("key", "region", "namespace", "who", "role", "spec", "changed", "pin", "forced",
-              "agent", "program", "version", "active", "sha256", "pull", "name", "pem", "note")
+    fields = ("key", "region", "namespace", "principal", "role", "spec", "changed", "override",
+              "agent", "program", "version", "active", "sha256", "source", "name", "pem", "note")
     return {kind: [{name: row.get(name) for name in fields if name != "version" or "key" not in row}
                    for row in root.request(f"{kind} list")["result"] if is_foreign(row)]
             for kind in ("target", "circuit", "agent", "role", "key", "data", "bundle",
@@ -312,7 +312,7 @@ def test_every_command_is_covered():
 def test_markers_are_visible_with_a_global_role(fleet):
     """Shows that the arguments above would reveal a leak."""
     without_markers = {"read", "cluster status", "member status", "rollout list",
-                       "history signals", "board history"}
+                       "history signals", "dashboard history"}
     with User(fleet, "auditor", "viewer") as user:
         for cmd in sorted(set(READS) - without_markers):
             args = {"region": "eu2", "key": CIRCUIT if "circuit" in cmd else TARGET,
@@ -332,8 +332,8 @@ def test_reads_show_nothing_foreign(fleet, attacker):
                 attacker.check((cmd, args, extra), raw)
                 # Only an error may repeat the victim's name from the request.
                 assert code != "OK" or not re.search(b"vault|ledger", raw), (cmd, args, raw)
-    assert attacker.call("board history", {"key": TARGET})[0] == "DENIED"
-    assert attacker.request("board now")["result"]["agents"] == 0
+    assert attacker.call("dashboard history", {"key": TARGET})[0] == "DENIED"
+    assert attacker.request("dashboard overview")["result"]["agents"] == 0
 
 
 def http_requests():
@@ -397,7 +397,7 @@ def test_streams_show_nothing_foreign(fleet, attacker):
     other = "eu2/shop2/deployment/secret"
     with attacker.https() as connection:
         events = send_http(connection, "GET", "/v1/regent/events")
-        attacker.check("events", read_until(events, b"event: now"))
+        attacker.check("events", read_until(events, b"event: overview"))
         for cmd in ("watch", "decisions"):
             attacker.send("request", id=len(cmd), cmd=cmd, args={"follow": True})
         started = set()
@@ -474,7 +474,7 @@ def test_team_manages_its_namespace(fleet, tmp_path):
             wait_until(lambda: key.encode() in user.get(path), 10, path)
         assert json.loads(user.get("/v1/regent/whoami"))["roles"] == {"eu2/blog": "admin"}
         output("role", "grant", "intern", "viewer", *scope)
-        assert [r["who"] for r in fleet.regent_json("role", "list", *scope)] == \
+        assert [r["principal"] for r in fleet.regent_json("role", "list", *scope)] == \
             ["blogger", "intern"]
         output("role", "revoke", "intern", *scope)
         # The team keeps a foreign dependency that an authorized user has added.
@@ -607,9 +607,9 @@ def test_regional_user_reads_own_audit_records_and_no_totals(fleet):
 def test_team_of_all_regions_cannot_create_a_region(fleet):
     with User(fleet, "wiki", "admin", region="*", namespace="wiki") as user:
         for cmd, args in (("target put", {"key": "new/wiki/deployment/pages", "spec": SPEC}),
-                          ("role grant", {"who": "wiki", "role": "admin", "region": "new",
+                          ("role grant", {"principal": "wiki", "role": "admin", "region": "new",
                                           "namespace": "wiki"})):
-            assert user.request(cmd, new_region=True, **args)["code"] == "DENIED"
+            assert user.request(cmd, create_region=True, **args)["code"] == "DENIED"
         user.write("target put", key="eu2/wiki/deployment/pages", spec=SPEC)
 
 
@@ -619,10 +619,10 @@ def test_loss_of_role_ends_sessions_and_streams(fleet):
             User(fleet, "leaver", "viewer", **scope) as user, user.https() as connection, \
             user.grpc("StreamIsActive", "eu2", "shop2", "vault") as keda:
         events = send_http(connection, "GET", "/v1/regent/events")
-        read_until(events, b"event: now")
+        read_until(events, b"event: overview")
         read_until(keda.stdout, b"\x08\x01")
         response = user.request("watch", follow=True)
-        fleet.root.write("role revoke", who="leaver", **scope)
+        fleet.root.write("role revoke", principal="leaver", **scope)
         while response.get("more"):
             response = user.receive()
         assert response["code"] == idle.receive()["code"] == "DENIED"

@@ -203,7 +203,7 @@ class Admin:
         """
         self.number += 1
         if cmd in ("target put", "circuit put"):
-            args["new_region"] = True
+            args["create_region"] = True
         self.send("request", id=self.number, cmd=cmd, args=args,
                   timeout_ms=int(self.socket.gettimeout() * 800),
                   client=self.name, seq=self.number)

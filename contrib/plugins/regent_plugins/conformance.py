@@ -167,7 +167,7 @@ class Session:
             "method": "scale", "resource": self.resource(), "desired": desired,
             "requested": requested, "deadline": time.time() + self.options.timeout,
             "target": "conformance/conformance/test/plugin", "token": TOKEN,
-            "revision": self.last_id, "generation": 1, "reason": "conformance test",
+            "revision": self.last_id, "timeline": 1, "reason": "conformance test",
             "time": time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime()), **members})[0]
 
     def scale_patiently(self, desired, requested, **members):

@@ -1,14 +1,12 @@
 /* Encodes the agent's HTTP responses as JSON and counts them by status code. */
 #include "agent/api/response.h"
 
-#include "api/deprecated_keys.h"
-
 #include <stdio.h>
 
 void
 agent_response_write_json(struct http_response *response, struct value v)
 {
-	output_to_json("", v, JSON_COMPACT, &response->body);
+	value_to_json(v, JSON_COMPACT, &response->body);
 	buf_add_byte(&response->body, '\n');
 }
 
@@ -37,7 +35,7 @@ agent_response_admission_value(const struct breakers *breakers, struct arena *ar
 		(double)CIRCUIT_ALL) },
 	    { "limit", result->limit == 0 ? VALUE_UNDEF : value_int(result->limit) },
 	    { "settings", result->settings },
-	    { "own", local_breaker_status(breakers, arena, result->key) },
+	    { "local_breakers", local_breaker_status(breakers, arena, result->key) },
 	    { NULL, VALUE_UNDEF } });
 }
 

@@ -189,7 +189,7 @@ concurrency_report(const struct breakers *breakers, struct arena *arena, struct 
 			list[n++] = wire_object(arena, (struct wire_field[]){
 			    { "key", value_string_c(arena_strdup(arena, c->key)) },
 			    { "limit", value_int(c->limit) },
-			    { "why", value_string_c(arena_printf(arena, "calls queued up at the "
+			    { "reason", value_string_c(arena_printf(arena, "calls queued up at the "
 				"service; latency %.0f ms, normally %.0f ms",
 				c->limiter.latency_ms, c->limiter.normal_ms)) },
 			    { NULL, VALUE_UNDEF } });

@@ -252,7 +252,7 @@ struct value
 local_breaker_status(const struct breakers *breakers, struct arena *arena,
     struct str key)
 {
-	static const char *const names[] = { "nothing", "policy",
+	static const char *const names[] = { "none", "policy",
 		"thresholds", "trip_failures" };
 	static const struct local_breaker none = { 0 };
 	const struct local_breaker *local = map_get(&breakers->local_breakers, key);
@@ -270,7 +270,7 @@ local_breaker_status(const struct breakers *breakers, struct arena *arena,
 	return wire_object(arena, (struct wire_field[]){
 	    { "state", row_enum_value(ROW_ENUM_state, (int)now.state) },
 	    { "decided_by", value_string_c(names[tripped ? ORIGIN_TRIP : local->origin]) },
-	    { "why", value_string_c(why == NULL ? "" : arena_strdup(arena, why)) },
+	    { "reason", value_string_c(why == NULL ? "" : arena_strdup(arena, why)) },
 	    { "opens", wire_u64(arena, local->opens) },
 	    { "until", now.state == ROW_CLOSED ? VALUE_UNDEF : value_int(now.until_ns) },
 	    { NULL, VALUE_UNDEF } });

@@ -380,7 +380,7 @@ push_api_handle_outcomes(struct agent_ingest *ingest, struct arena *arena,
 	    { "dropped", wire_u64(arena, counts->dropped) },
 	    { "unknown", counts->n_unknown == 0 ? VALUE_UNDEF :
 		value_array(counts->unknown, counts->n_unknown) },
-	    { "why", counts->full ? value_string_c(limit_reason) : VALUE_UNDEF },
+	    { "reason", counts->full ? value_string_c(limit_reason) : VALUE_UNDEF },
 	    { NULL, VALUE_UNDEF } });
 	return OK;
 }
@@ -587,7 +587,7 @@ push_api_handle_signals(struct agent_ingest *ingest, struct arena *arena,
 	    { "accepted", value_int(counted) },
 	    { "dropped", value_int(!counted) },
 	    { "unknown", ignored.unknown },
-	    { "why", wire_text_c(ignored.reason) },
+	    { "reason", wire_text_c(ignored.reason) },
 	    { NULL, VALUE_UNDEF } });
 	return OK;
 }

@@ -160,7 +160,8 @@ send_command(struct claim *claim, bool is_put)
 
 	if (is_put)
 		args = OBJECT(arena, { "key", key }, { "spec", stored_json_get(arena, r->spec) },
-		    { "new_region", value_bool(true) }, { "approve", resource_approval(r, arena) },
+		    { "create_region", value_bool(true) },
+	    { "approve", resource_approval(r, arena) },
 		    { "managed_by", ROW_WRITE(arena, manager, .resource = value_string_c(r->id),
 			.uid = value_string_c(r->uid), .generation = wire_u64(arena, r->generation),
 			.agent = value_string_c(op->manager)) });

@@ -173,7 +173,7 @@ send_command(const struct bundle_ctx *c, const char *cmd, struct value args, str
 	b->is_current = b->owner != NULL;
 	args = value_merge(c->arena, args, OBJECT(c->arena, { "note", value_string_c(c->note) },
 	    { "region", value_string_c(c->op->config->region) },
-	    { "new_region", value_bool(true) }));
+	    { "create_region", value_bool(true) }));
 	if (agent_sync_command(c->op->sync, cmd, args, body, on_result, c->op, &diag) != OK)
 		on_result(c->op, diag.code, diag.text, VALUE_UNDEF);
 }

@@ -73,7 +73,7 @@ serve_circuit(void *owner, const struct http_request *request,
 	    query_or_none(request, "instance"));
 	struct admission_result admission;
 
-	if (http_query(request, "look") != NULL ?
+	if (http_query(request, "peek") != NULL ?
 		peek_circuit(listeners, name, &admission) :
 		admission_check(listeners->breakers, name,
 		    query_or_none(request, "key"), clock_wall_ns(), &admission)) {
@@ -336,7 +336,7 @@ static const struct http_route serve_routes[] = {
 	    "{\"request\": ..., \"key\": ...}." },
 	{ "GET", "/v1/circuits/*", HTTP_CALL_IN_NAMESPACE, serve_circuit,
 	    "Check whether a call may proceed, acquiring a permit if needed. "
-	    "?key= names the caller, ?instance= the instance; ?look only "
+	    "?key= names the caller, ?instance= the instance; ?peek only "
 	    "reads the state." },
 	{ "GET", "/v1/watch", HTTP_READ_IN_NAMESPACE, serve_watch,
 	    "Stream the state of ?circuits=NAME,NAME as lines of JSON." },

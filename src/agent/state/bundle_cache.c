@@ -677,7 +677,7 @@ bundle_cache_status(const struct bundle_cache *cache, struct arena *arena)
 		VALUE_UNDEF },
 	    { "external_bytes", ready ? wire_u64(arena, cache->external) :
 		VALUE_UNDEF },
-	    { "why", row_text(str_from_c(cache->error)) },
+	    { "reason", row_text(str_from_c(cache->error)) },
 	    { NULL, VALUE_UNDEF } });
 }
 

@@ -191,7 +191,7 @@ connectivity_status(const struct connectivity *connectivity, struct arena *arena
 		    (struct wire_field[]){
 			{ "controller",
 			    value_string_c(connectivity->runtime->controllers[i]) },
-			{ "why",
+			{ "reason",
 			    value_string_c(arena_strdup(arena,
 				describe_controller(connectivity, i))) },
 			{ NULL, VALUE_UNDEF } });

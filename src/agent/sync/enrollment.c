@@ -83,7 +83,7 @@ enroll_with_retries(const struct agent_config *config, struct arena *arena,
 	    { "agent", value_string_c(config->id) },
 	    { "region", value_string_c(config->region) },
 	    { "request", value_string(buf_str(&request)) },
-	    { "proved", value_string_c(proof) }, { NULL, VALUE_UNDEF } }),
+	    { "proof", value_string_c(proof) }, { NULL, VALUE_UNDEF } }),
 	    JSON_COMPACT, &body);
 	for (unsigned retries = 0;; retries++) {
 		unsigned delay_s = (unsigned)backoff_delay(RETRY_MIN_S, RETRY_MAX_S, retries);

@@ -265,7 +265,7 @@ agent_sync_node_status(const struct agent_sync *sync, struct arena *arena)
 		controllers[i] = wire_object(arena, (struct wire_field[]){
 		    { "name", input_status_text(arena, str_from_c(runtime->controllers[i])) },
 		    { "error", error.len == 0 ? VALUE_UNDEF : input_status_text(arena, error) },
-		    { "silent_s", value_int(silent_s) }, { NULL, VALUE_UNDEF } });
+		    { "last_seen_s", value_int(silent_s) }, { NULL, VALUE_UNDEF } });
 	}
 	return input_status_describe(sync->inputs, value_object_with(arena, status,
 	    value_string_c("controllers"), value_array(controllers, runtime->n_controllers)),

@@ -864,17 +864,16 @@ agent_sync_status(const struct agent_sync *sync, struct arena *arena)
 	    { "fresh", value_bool(connectivity_has_leader(sync->connectivity)) },
 	    { "in_sync", value_bool(sub->state == STATE_READY) },
 	    { "enrolled", value_bool(sub->registered) },
-	    { "silent_ms", value_int((clock_mono_ns() - sub->heartbeat_ns) /
+	    { "last_seen_ms", value_int((clock_mono_ns() - sub->heartbeat_ns) /
 		NS_PER_MS) },
 	    { "leader_ms", value_int(connectivity_leader_ms(sync->connectivity)) },
 	    { "timeline", wire_u64(arena, state_cache_timeline(sync->cache)) },
-	    { "generation", wire_u64(arena, state_cache_timeline(sync->cache)) },
 	    { "revision", wire_u64(arena, state_cache_revision(sync->cache)) },
-	    { "twin", sub->duplicate_id ||
+	    { "duplicate_id", sub->duplicate_id ||
 		(connectivity_id_is_taken(sync->connectivity) &&
 		!sub->awaits_old_lease) ? value_bool(true) : VALUE_UNDEF },
 	    { "members", value_copy(arena, check_in_members(sync)) },
-	    { "tried", connectivity_status(sync->connectivity, arena) },
+	    { "connection_errors", connectivity_status(sync->connectivity, arena) },
 	    { NULL, VALUE_UNDEF } });
 }
 

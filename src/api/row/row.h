@@ -17,8 +17,7 @@
  *   PART(name, kind, help)        nested struct row_KIND
  *   ANY(name, help)               struct value; undefined if absent
  *
- * The stored key is the member name. Each macro has a variant, such as
- * TEXT_AS(name, "key", help), for a member that is stored under another key.
+ * The stored key is the member name. ANY_AS(name, key, help) declares a key that is a C keyword.
  *
  * Rows are validated on entry (storage/state/command.def,
  * api/wire/message.def), so decoding cannot fail: an absent, null or mistyped
@@ -60,7 +59,7 @@ enum { SCALE_REPLICAS_MAX = 100000 }; /* the largest count in a spec, decision o
 	X(STEP_REPLAY, "replay") \
 	X(STEP_SHADOW, "shadow") X(STEP_CANARY, "canary") X(STEP_ALL, "all")
 #define ROW_PHASES(X) /* rollout phases */ \
-	X(IN_PROGRESS, "going") X(WAITING, "waiting") X(STOPPED, "stopped") X(DONE, "done")
+	X(IN_PROGRESS, "in_progress") X(WAITING, "waiting") X(STOPPED, "stopped") X(DONE, "done")
 #define ROW_VERDICTS(X) /* of a rollout step, in order of severity */ \
 	X(VERDICT_PENDING, "pending") X(VERDICT_PASSED, "passed") \
 	X(VERDICT_INCONCLUSIVE, "inconclusive") X(VERDICT_FAILED, "failed")

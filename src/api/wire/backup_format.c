@@ -19,9 +19,9 @@ wire_backup_begin(const struct wire_backup *header, struct buf *out)
 
 	value_to_msgpack(wire_object(arena, (const struct wire_field[]){
 	    { "cluster", value_string(header->cluster) },
-	    { "was", header->ancestors },
+	    { "ancestors", header->ancestors },
 	    { "program", value_string(header->program) },
-	    { "generation", wire_u64(arena, header->timeline) },
+	    { "timeline", wire_u64(arena, header->timeline) },
 	    { "revision", wire_u64(arena, header->revision) },
 	    { "time", value_int(header->time) }, { NULL } }), &bytes);
 	arena_free(arena);

@@ -7,14 +7,12 @@
 /* The fields of all messages in one array. An entry without a name starts the
  * next message. */
 static const struct wire_spec specs[] = {
-#define MESSAGE(ident, name, wire_name, channel, description) { 0 },
+#define MESSAGE(ident, name, channel, description) { 0 },
 #define FIELD WIRE_SPEC
-#define FIELD_AS WIRE_SPEC_AS
 #define END
 #include "api/wire/message.def"
 #undef MESSAGE
 #undef FIELD
-#undef FIELD_AS
 #undef END
 };
 
@@ -22,30 +20,26 @@ static const struct {
 	const char *name;
 	enum wire_channel channel;
 } messages[WIRE__COUNT] = {
-#define MESSAGE(ident, name, wire_name, channel, description) \
-	[WIRE_##ident] = { wire_name, WIRE_CHANNEL_##channel },
+#define MESSAGE(ident, name, channel, description) \
+	[WIRE_##ident] = { #name, WIRE_CHANNEL_##channel },
 #define FIELD(name, type, need, description)
-#define FIELD_AS(name, key, type, need, description)
 #define END
 #include "api/wire/message.def"
 #undef MESSAGE
 #undef FIELD
-#undef FIELD_AS
 #undef END
 };
 
-#define MESSAGE(ident, name, wire_name, channel, context) \
+#define MESSAGE(ident, name, channel, context) \
 	const char *const wire_##name##_names[] = {
 #define ITEM(name, context) const char *const wire_##name##_names[] = {
 #define FIELD(name, type, need, context) #name,
-#define FIELD_AS(name, key, type, need, context) key,
 #define END NULL };
 #include "api/wire/nested_map.def"
 #include "api/wire/message.def"
 #undef MESSAGE
 #undef ITEM
 #undef FIELD
-#undef FIELD_AS
 #undef END
 
 static const size_t channel_max[] = {

@@ -41,26 +41,22 @@ enum wire_channel {
 };
 
 enum wire_type {
-#define MESSAGE(ident, name, wire_name, channel, help) WIRE_##ident,
+#define MESSAGE(ident, name, channel, help) WIRE_##ident,
 #define FIELD(name, type, need, help)
-#define FIELD_AS(name, key, type, need, help)
 #define END
 #include "api/wire/message.def"
 #undef MESSAGE
 #undef FIELD
-#undef FIELD_AS
 #undef END
 };
 enum {
 	WIRE__COUNT = 0
-#define MESSAGE(ident, name, wire_name, channel, help) +1
+#define MESSAGE(ident, name, channel, help) +1
 #define FIELD(name, type, need, help)
-#define FIELD_AS(name, key, type, need, help)
 #define END
 #include "api/wire/message.def"
 #undef MESSAGE
 #undef FIELD
-#undef FIELD_AS
 #undef END
 };
 
@@ -219,13 +215,11 @@ wire_text_c(const char *text)
  * a number as 0, or as UINT64_MAX if `need` is NO_DEFAULT. */
 #define WIRE_MEMBER(name, type, need, help) WIRE_AS_##type name;
 #define WIRE_SPEC(name, type, need, help) \
-	WIRE_SPEC_AS(name, #name, type, need, help)
+	{ #name, WIRE_FIELD_##type, WIRE_FIELD_##need, help },
 #define WIRE_READ(name, type, need, help) \
 	WIRE_READ_AS(name, #name, type, need, help)
-/* Variants for a member whose wire key differs from its name. */
+/* In a WIRE_STRUCT, FIELD##_AS(name, key, ...) declares a key that is a C keyword. */
 #define WIRE_MEMBER_AS(name, key, type, need, help) WIRE_AS_##type name;
-#define WIRE_SPEC_AS(name, key, type, need, help) \
-	{ key, WIRE_FIELD_##type, WIRE_FIELD_##need, help },
 #define WIRE_READ_AS(name, key, type, need, help) \
 	ret->name = WIRE_READ_##type(from, key, need);
 
@@ -279,7 +273,7 @@ enum { WIRE_WAKE_MAX = 1000 }; /* Keys in the `wake` list of a report. */
 	FIELD(ready, U64, OPTIONAL, "number of ready replicas") \
 	FIELD(revision, U64, REQUIRED, "increases with each decision; the hook " \
 	    "may reject an older one") \
-	FIELD##_AS(timeline, "generation", U64, REQUIRED, \
+	FIELD(timeline, U64, REQUIRED, \
 	    "increases when a backup is restored; compare revisions only " \
 	    "within one") \
 	FIELD(token, U64, REQUIRED, "fencing token; never decreases, and " \
@@ -299,64 +293,56 @@ WIRE_STRUCT(wire_counted, WIRE_COUNTED)
 
 /* Defines a struct and a decoder for each message and nested map, such as
  * struct wire_hello and wire_hello_read(message.fields, &hello). */
-#define MESSAGE(ident, name, wire_name, channel, help) struct wire_##name {
+#define MESSAGE(ident, name, channel, help) struct wire_##name {
 #define ITEM(name, help) struct wire_##name {
 #define FIELD WIRE_MEMBER
-#define FIELD_AS WIRE_MEMBER_AS
 #define END };
 #include "api/wire/nested_map.def"
 #include "api/wire/message.def"
 #undef MESSAGE
 #undef ITEM
 #undef FIELD
-#undef FIELD_AS
 #undef END
 
 #define WIRE_READER(name) \
 	static inline void \
 	wire_##name##_read(struct value from, struct wire_##name *ret) \
 	{
-#define MESSAGE(ident, name, wire_name, channel, help) WIRE_READER(name)
+#define MESSAGE(ident, name, channel, help) WIRE_READER(name)
 #define ITEM(name, help) WIRE_READER(name)
 #define FIELD WIRE_READ
-#define FIELD_AS WIRE_READ_AS
 #define END }
 #include "api/wire/nested_map.def"
 #include "api/wire/message.def"
 #undef MESSAGE
 #undef ITEM
 #undef FIELD
-#undef FIELD_AS
 #undef END
 #undef WIRE_READER
 
 /* WIRE_FIELDS(hello, .protocol = ..., .program = ...) builds a field array for
  * wire_object() or wire_encode_fields() from compiler-checked member names. The
  * array lives until the end of the enclosing block. */
-#define MESSAGE(ident, name, wire_name, channel, help) struct wire_##name##_values {
+#define MESSAGE(ident, name, channel, help) struct wire_##name##_values {
 #define ITEM(name, help) struct wire_##name##_values {
 #define FIELD(name, type, need, help) struct value name;
-#define FIELD_AS(name, key, type, need, help) struct value name;
 #define END };
 #include "api/wire/nested_map.def"
 #include "api/wire/message.def"
 #undef MESSAGE
 #undef ITEM
 #undef FIELD
-#undef FIELD_AS
 #undef END
-#define MESSAGE(ident, name, wire_name, channel, help) \
+#define MESSAGE(ident, name, channel, help) \
 	extern const char *const wire_##name##_names[];
 #define ITEM(name, help) extern const char *const wire_##name##_names[];
 #define FIELD(name, type, need, help)
-#define FIELD_AS(name, key, type, need, help)
 #define END
 #include "api/wire/nested_map.def"
 #include "api/wire/message.def"
 #undef MESSAGE
 #undef ITEM
 #undef FIELD
-#undef FIELD_AS
 #undef END
 
 #define WIRE_FIELDS(name, ...) WIRE_FIELDS_OF(wire_##name, __VA_ARGS__)
@@ -376,11 +362,9 @@ uint64_t wire_change_digest(struct str kind, struct str key, struct value row);
 /* Header of a backup file (backup_format.c). */
 #define WIRE_BACKUP(FIELD) \
 	FIELD(cluster, STR, REQUIRED, "cluster id, hexadecimal") \
-	FIELD##_AS(ancestors, "was", LIST, OPTIONAL, \
-	    "ids of the clusters that the state was " \
-	    "restored from") \
+	FIELD(ancestors, LIST, OPTIONAL, "ids of the clusters that the state was restored from") \
 	FIELD(program, STR, REQUIRED, "program name and version") \
-	FIELD##_AS(timeline, "generation", U64, REQUIRED, "current timeline") \
+	FIELD(timeline, U64, REQUIRED, "current timeline") \
 	FIELD(revision, U64, REQUIRED, "revision of the state") \
 	FIELD(time, I64, REQUIRED, "time of the last change")
 WIRE_STRUCT(wire_backup, WIRE_BACKUP)

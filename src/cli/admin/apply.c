@@ -180,7 +180,7 @@ apply_change(struct apply_ctx *a, struct object_change *change)
 			{ "note", wire_text_c(a->options->note) },
 			{ "approve", value_defined(change->after) ?
 			    wire_text_c(a->options->approve) : VALUE_UNDEF },
-			{ "new_region", a->options->new_region ?
+			{ "create_region", a->options->new_region ?
 			    value_bool(true) : VALUE_UNDEF },
 			{ "if_revision",
 			    wire_u64(a->call->arena, change->revision) },

@@ -87,7 +87,7 @@ change_fields_value(const struct object_change *change, struct arena *arena)
 		fields[i] = wire_object(arena,
 		    (struct wire_field[]){
 			{ "field", value_string_c(field->path) },
-			{ "was", field->before }, { "is", field->after },
+			{ "before", field->before }, { "after", field->after },
 			{ NULL, VALUE_UNDEF } });
 	}
 	return value_array(fields, change->fields.n);

@@ -46,7 +46,7 @@ with_changes(const struct call *call, struct value row, struct value before,
 		buf_add_c(&text, i == 0 ? "" : ", ");
 		change_write_field(&change, i, &text);
 	}
-	row = value_object_with(call->arena, row, value_string_c("asked"),
+	row = value_object_with(call->arena, row, value_string_c("args"),
 	    value_string_c(change.fields.n == 0 ? "no changes" :
 	    arena_strdup(call->arena, buf_cstr(&text))));
 	buf_fini(&text);
@@ -87,7 +87,7 @@ with_override(const struct call *call, struct value row, struct value args)
 			    (override.for_ns / units[i].ns), units[i].name);
 		override.for_ns %= units[i].ns;
 	}
-	row = value_object_with(call->arena, row, value_string_c("asked"),
+	row = value_object_with(call->arena, row, value_string_c("args"),
 	    value_string_c(text.len == 0 ? "-" :
 	    arena_strdup(call->arena, buf_cstr(&text))));
 	buf_fini(&text);
@@ -133,10 +133,10 @@ run_audit_list(const struct call *call)
 	static const struct show_column columns[] = {
 		{ "NUMBER", "number", false },
 		{ "TIME", "time", true },
-		{ "USER", "by", false },
+		{ "USER", "user", false },
 		{ "COMMAND", "command", false },
 		{ "OBJECT", "key", false },
-		{ "DETAILS", "asked", false },
+		{ "DETAILS", "args", false },
 		{ "NOTE", "note", false },
 		{ "MESSAGE", "text", false },
 		{ NULL, NULL, false },

@@ -292,7 +292,7 @@ upload_chunks(struct client *client, struct arena *arena, struct str file)
 static void
 print_restored(const struct call *call, struct value value)
 {
-	static const char *const fields[] = { "revision", "time", "rows", "generation" };
+	static const char *const fields[] = { "revision", "time", "rows", "timeline" };
 	const struct backup_options *options = call->options;
 	struct row_result result;
 	struct buf out = { 0 };

@@ -52,7 +52,7 @@ read_files(const struct call *call, uint64_t version, struct value *ret)
 {
 	const struct diff_options *options = call->options;
 
-	return client_call(&options->client, call->arena, "board files",
+	return client_call(&options->client, call->arena, "dashboard files",
 	    wire_object(call->arena,
 		(struct wire_field[]){
 		    { "region", value_string_c(options->region) },

@@ -108,13 +108,13 @@ run_bundle_source_list(const struct call *call)
 {
 	static const struct show_column columns[] = {
 		{ "REGION", "region", false },
-		{ "URL", "pull.url", false },
+		{ "URL", "source.url", false },
 		{ "REVISION", "revision", false },
 		{ "SHA256", "sha256", false },
-		{ "USER", "pull.by", false },
-		{ "TIME", "pull.time", true },
+		{ "USER", "source.user", false },
+		{ "TIME", "source.time", true },
 		{ "ERROR", "error.text", false },
-		{ "NOTE", "pull.note", false },
+		{ "NOTE", "source.note", false },
 		{ NULL, NULL, false },
 	};
 
@@ -152,7 +152,7 @@ run_bundle_list(const struct call *call)
 		{ "REVISION", "activation", false },
 		{ "SHA256", "sha256", false },
 		{ "BYTES", "size", false },
-		{ "USER", "by", false },
+		{ "USER", "user", false },
 		{ "TIME", "time", true },
 		{ "NOTE", "note", false },
 		{ NULL, NULL, false },

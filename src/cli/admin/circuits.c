@@ -15,7 +15,7 @@ run_circuit_list(const struct call *call)
 		{ "CIRCUIT", "key", false },
 		{ "STATE", "state", false },
 		{ "ADMITTED%", "share", false },
-		{ "COMPUTED", "machine", false },
+		{ "COMPUTED", "computed_state", false },
 		{ "MODE", "mode", false },
 		{ "SINCE", "since", true },
 		{ "OPENS", "opens", false },

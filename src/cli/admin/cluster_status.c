@@ -17,14 +17,10 @@ WIRE_STRUCT(status_response, STATUS_RESPONSE)
 	FIELD(applied, ANY, REQUIRED, "last applied index") \
 	FIELD(hash, ANY, OPTIONAL, "state hash") \
 	FIELD(refused, ANY, OPTIONAL, "reason why the member is rejected") \
-	FIELD##_AS(rejoining, "rejoins", BOOL, OPTIONAL, \
-	    "the member lost its data and is " \
-	    "resynchronizing") \
-	FIELD##_AS(suffrage, "part", STR, OPTIONAL, \
-	    "learner or spare; absent for a voter") \
-	FIELD##_AS(lag, "behind", U64, OPTIONAL, "replication lag in entries") \
-	FIELD##_AS(mismatch_index, "differs", U64, OPTIONAL, \
-	    "index of the first hash mismatch; 0 if none")
+	FIELD(rejoining, BOOL, OPTIONAL, "the member lost its data and is resynchronizing") \
+	FIELD(membership, STR, OPTIONAL, "learner or spare; absent for a voter") \
+	FIELD(lag, U64, OPTIONAL, "replication lag in entries") \
+	FIELD(mismatch_index, U64, OPTIONAL, "index of the first hash mismatch; 0 if none")
 WIRE_STRUCT(member, MEMBER)
 
 /* Returns true if two members have different state hashes at the same applied index. */
@@ -52,7 +48,7 @@ describe_problem(struct value members, uint32_t i, struct buf *out)
 	else if (member.rejoining)
 		buf_printf(out, "member %" PRIu64 " is resynchronizing and "
 		    "does not vote yet\n", member.id);
-	else if (member.suffrage.len != 0)
+	else if (member.membership.len != 0)
 		buf_printf(out, "member %" PRIu64 " is catching up (%" PRIu64
 		    " entries behind) and does not vote yet\n", member.id,
 		    member.lag);
@@ -106,8 +102,8 @@ run_cluster_status(const struct call *call)
 		{ "ID", "id", false },
 		{ "ADDRESS", "address", false },
 		{ "ROLE", "role", false },
-		{ "MEMBERSHIP", "part", false },
-		{ "LAG", "behind", false },
+		{ "MEMBERSHIP", "membership", false },
+		{ "LAG", "lag", false },
 		{ "TERM", "term", false },
 		{ "APPLIED", "applied", false },
 		{ "REVISION", "revision", false },

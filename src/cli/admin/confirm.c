@@ -20,8 +20,8 @@ print_dry_run(struct value value)
 {
 	static const struct show_column columns[] = {
 		{ "OBJECT", "key", false },
-		{ "CURRENT", "now", false },
-		{ "CANDIDATE", "then", false },
+		{ "CURRENT", "current", false },
+		{ "CANDIDATE", "candidate", false },
 		{ "FINDING", "finding", false },
 		{ NULL, NULL, false },
 	};
@@ -125,13 +125,12 @@ without_dry_run(struct arena *arena, struct value result)
 	size_t n = 0;
 
 	for (uint32_t i = 0; i < result.len; i++)
-		if (!str_eq_c(value_str(result.pairs[i].key), "trial"))
+		if (!str_eq_c(value_str(result.pairs[i].key), "dry_run"))
 			pairs[n++] = result.pairs[i];
 	return value_object_from(pairs, n);
 }
 
-#define RESPONSE(FIELD) FIELD##_AS(dry_run, "trial", ANY, OPTIONAL, \
-	    "dry run result")
+#define RESPONSE(FIELD) FIELD(dry_run, ANY, OPTIONAL, "dry run result")
 WIRE_STRUCT(response, RESPONSE)
 
 enum exit_code
@@ -148,10 +147,10 @@ confirm_and_call(const struct confirm_options *confirm,
 	if (code != EXIT_OK)
 		return code;
 	if (confirm->change != UINT64_MAX)
-		args = value_object_with(arena, args, value_string_c("change"),
+		args = value_object_with(arena, args, value_string_c("max_change_percent"),
 		    wire_u64(arena, confirm->change));
 	code = client_call(options, arena, cmd, !stop_on_warning ? args :
-	    value_object_with(arena, args, value_string_c("careful"),
+	    value_object_with(arena, args, value_string_c("stop_on_difference"),
 	    value_bool(true)), body, &result);
 	if (code != EXIT_OK)
 		return code;

@@ -82,7 +82,7 @@ request_args(const struct call *call, struct value extra)
 	    { "purge", options->purge ? value_bool(true) : VALUE_UNDEF },
 	    { "version", options->version == 0 ? VALUE_UNDEF :
 		wire_u64(call->arena, options->version) },
-	    { "new_region", options->new_region ? value_bool(true) :
+	    { "create_region", options->new_region ? value_bool(true) :
 		VALUE_UNDEF },
 	    { "if_revision", options->if_revision == UINT64_MAX ? VALUE_UNDEF :
 		wire_u64(call->arena, options->if_revision) },
@@ -221,7 +221,7 @@ run_data_history(const struct call *call)
 		{ "STATUS", "status", false },
 		{ "CHANGE", "change", false },
 		{ "BYTES", "size", false },
-		{ "USER", "by", false },
+		{ "USER", "user", false },
 		{ "TIME", "time", true },
 		{ "NOTE", "note", false },
 		{ "APPROVAL", "approval", false },
@@ -247,9 +247,9 @@ run_data_list(const struct call *call)
 		{ "HELD", "held.version", false },
 		{ "REVISION", "revision", false },
 		{ "BYTES", "size", false },
-		{ "USER", "by", false },
+		{ "USER", "user", false },
 		{ "TIME", "time", true },
-		{ "SOURCE", "pull.url", false },
+		{ "SOURCE", "source.url", false },
 		{ "ERROR", "error.text", false },
 		{ "NOTE", "note", false },
 		{ NULL, NULL, false },

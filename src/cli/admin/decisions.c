@@ -1,6 +1,5 @@
 /* regent decisions: lists recent scaling and circuit decisions, and optionally
  * streams new ones. */
-#include "api/deprecated_keys.h"
 #include "cli/explain/explain.h"
 #include "cli/client/client.h"
 #include "cli/client/key_match.h"
@@ -89,7 +88,7 @@ show_decisions(const struct decisions_options *options, struct value rows,
 		    rows.items[newest_first ? rows.len - 1 - i : i];
 
 		if (options->client.json) {
-			output_to_json("", row, JSON_COMPACT, &out);
+			value_to_json(row, JSON_COMPACT, &out);
 			buf_add_byte(&out, '\n');
 		} else {
 			decision_line(row, &out);

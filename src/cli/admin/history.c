@@ -2,7 +2,6 @@
  * table, JSON, CSV or SVG. */
 #include <math.h>
 
-#include "api/deprecated_keys.h"
 #include "cli/core/chart.h"
 #include "cli/client/client.h"
 #include "cli/explain/explain.h"
@@ -222,7 +221,7 @@ write_rows(const struct call *call, struct value rows, bool circuit,
 			table_rows[n++] = to_table_row(call->arena, rows.items[i]);
 			continue;
 		}
-		output_to_json("", rows.items[i], JSON_COMPACT, out);
+		value_to_json(rows.items[i], JSON_COMPACT, out);
 		buf_add_byte(out, '\n');
 	}
 	rows = value_array(table_rows, n);

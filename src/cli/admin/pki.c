@@ -313,7 +313,7 @@ run_pki_revocations(const struct call *call)
 	static const struct show_column columns[] = {
 		{ "SUBJECT", "subject", false },
 		{ "TIME", "time", true },
-		{ "REVOKED_BY", "by", false },
+		{ "REVOKED_BY", "user", false },
 		{ "CERTIFICATE", "text", false },
 		{ "NOTE", "note", false },
 		{ NULL, NULL, false },

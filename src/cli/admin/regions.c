@@ -78,7 +78,7 @@ run_region_set(const struct call *call)
 	return resource_call_and_print(call, "region set", (struct wire_field[]){
 	    { "region", value_string_c(call->args[0]) },
 	    { "mode", value_string_c(options->staging) },
-	    { "release", rules.len == 0 ? VALUE_UNDEF : rules }, { NULL, VALUE_UNDEF } });
+	    { "rules", rules.len == 0 ? VALUE_UNDEF : rules }, { NULL, VALUE_UNDEF } });
 }
 
 static enum exit_code
@@ -88,7 +88,7 @@ run_region_list(const struct call *call)
 		{ "REGION", "region", false },
 		{ "REVISION", "revision", false },
 		{ "STAGING", "staging", false },
-		{ "RULES", "release", false },
+		{ "RULES", "rules", false },
 		{ NULL, NULL, false },
 	};
 

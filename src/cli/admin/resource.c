@@ -91,7 +91,7 @@ resource_args(const struct call *call, const struct wire_field extra[])
 	if (options->force)
 		fields[n++] = (struct wire_field){ "force", value_bool(true) };
 	if (options->new_region)
-		fields[n++] = (struct wire_field){ "new_region",
+		fields[n++] = (struct wire_field){ "create_region",
 			value_bool(true) };
 	for (; extra->name != NULL && n + 1 < ARRAY_LEN(fields); extra++)
 		fields[n++] = *extra;

@@ -19,7 +19,7 @@ static enum exit_code
 run_role_grant(const struct call *call)
 {
 	return resource_call_and_print(call, "role grant", (struct wire_field[]){
-	    { "who", value_string_c(call->args[0]) },
+	    { "principal", value_string_c(call->args[0]) },
 	    { "role", value_string_c(call->args[1]) },
 	    { NULL, VALUE_UNDEF } });
 }
@@ -28,19 +28,19 @@ static enum exit_code
 run_role_revoke(const struct call *call)
 {
 	return resource_call_and_print(call, "role revoke", (struct wire_field[]){
-	    { "who", value_string_c(call->args[0]) }, { NULL, VALUE_UNDEF } });
+	    { "principal", value_string_c(call->args[0]) }, { NULL, VALUE_UNDEF } });
 }
 
 static enum exit_code
 run_role_list(const struct call *call)
 {
 	static const struct show_column columns[] = {
-		{ "USER", "who", false },
+		{ "USER", "principal", false },
 		{ "REGION", "region", false },
 		{ "NAMESPACE", "namespace", false },
 		{ "ROLE", "role", false },
 		{ "REVISION", "revision", false },
-		{ "GRANTED_BY", "by", false },
+		{ "GRANTED_BY", "user", false },
 		{ "TIME", "time", true },
 		{ "NOTE", "note", false },
 		{ NULL, NULL, false },

@@ -41,7 +41,7 @@ run_signing_key_list(const struct call *call)
 		{ "REGION", "region", false },
 		{ "ALG", "alg", false },
 		{ "REVISION", "revision", false },
-		{ "USER", "by", false },
+		{ "USER", "user", false },
 		{ "TIME", "time", true },
 		{ "NOTE", "note", false },
 		{ NULL, NULL, false },

@@ -22,19 +22,19 @@ struct status_options {
 	FIELD(certificate_until, ANY, OPTIONAL, "absent without a certificate") \
 	FIELD(active, ANY, REQUIRED, "active bundles") \
 	FIELD(stops, LIST, OPTIONAL, "emergency stops") \
-	FIELD##_AS(overrides, "held", ANY, REQUIRED, "objects with an override") \
-	FIELD##_AS(overrides_truncated, "held_more", BOOL, OPTIONAL, \
-	    "the list of overrides is truncated")
+	FIELD(overrides, ANY, REQUIRED, "objects with an override") \
+	FIELD(overrides_truncated, BOOL, OPTIONAL, "the list of overrides is truncated")
 WIRE_STRUCT(member_status, MEMBER_STATUS)
 #define REPORT(FIELD) \
 	FIELD(health, STR, REQUIRED, "healthy, degraded, critical or unknown") \
 	FIELD(problems, LIST, REQUIRED, "most severe first") \
-	FIELD(more, U64, OPTIONAL, "problems that are not listed") \
-	FIELD##_AS(healthy_since, "well_since", I64, OPTIONAL, "Unix seconds")
+	FIELD(problems_omitted, U64, OPTIONAL, "problems that are not listed") \
+	FIELD(healthy_since, I64, OPTIONAL, "Unix seconds")
 WIRE_STRUCT(report, REPORT)
 #define OVERRIDDEN(FIELD) \
 	FIELD(key, STR, REQUIRED, "the object's key") \
-	FIELD##_AS(override, "pin", ANY, OPTIONAL, "targets only")
+	FIELD(mode, ANY, OPTIONAL, "circuits only") \
+	FIELD(override, ANY, REQUIRED, "its override")
 WIRE_STRUCT(overridden, OVERRIDDEN)
 
 static void
@@ -64,8 +64,9 @@ add_problems(const struct report *report, struct buf *out)
 		add_detail(problem.remedy, out);
 		add_detail(problem.command, out);
 	}
-	if (report->more != 0)
-		buf_printf(out, "and %" PRIu64 " more; see regent top\n", report->more);
+	if (report->problems_omitted != 0)
+		buf_printf(out, "and %" PRIu64 " more; see regent top\n",
+		    report->problems_omitted);
 }
 
 static void
@@ -83,7 +84,7 @@ add_overrides(const struct member_status *status, struct buf *out)
 			buf_add_c(out, "    To resume, remove paused from the spec.\n");
 		else
 			buf_printf(out, "    regent %s " STR_FMT "\n",
-			    value_defined(object.override) ? "target resume" : "circuit release",
+			    !value_defined(object.mode) ? "target resume" : "circuit release",
 			    STR_ARG(object.key));
 	}
 	if (status->overrides_truncated)
@@ -116,7 +117,7 @@ add_bundles_and_member(const struct member_status *status, struct buf *out)
 		{ "REGION", "region", false },
 		{ "BUNDLE", "version", false },
 		{ "SINCE", "time", true },
-		{ "USER", "by", false },
+		{ "USER", "user", false },
 		{ "NOTE", "note", false },
 		{ NULL, NULL, false },
 	};
@@ -174,7 +175,7 @@ with_report(struct arena *arena, struct value status, const struct report *repor
 	    value_string(report->health));
 	status = value_object_with(arena, status, value_string_c("problems"), report->problems);
 	return value_object_with(arena, status, value_string_c("problems_omitted"),
-	    wire_u64(arena, report->more));
+	    wire_u64(arena, report->problems_omitted));
 }
 
 static enum exit_code
@@ -199,7 +200,7 @@ run_status(const struct call *call)
 		return code;
 	member_status_read(result, &status);
 	code = status.leader == 0 ? EXIT_NOLEADER : fetch(call, "health", &response);
-	if (code != EXIT_OK && fetch(call, "health alone", &response) != EXIT_OK)
+	if (code != EXIT_OK && fetch(call, "health local", &response) != EXIT_OK)
 		response = VALUE_UNDEF; /* An older version lacks both commands. */
 	report_read(response, &report);
 	if (!value_defined(response))

@@ -44,7 +44,7 @@ run_target_list(const struct call *call)
 		{ "READY", "status.ready", false },
 		{ "MIN", "spec.min", false },
 		{ "MAX", "spec.max", false },
-		{ "OVERRIDE", "pin.kind", false },
+		{ "OVERRIDE", "override.kind", false },
 		{ "REVISION", "revision", false },
 		{ "REASON", "reason", false },
 		{ NULL, NULL, false },

@@ -2,7 +2,6 @@
  * Catches up page by page, then follows the controller's change feed. */
 #include <inttypes.h>
 
-#include "api/deprecated_keys.h"
 #include "api/row/row.h"
 #include "cli/client/client.h"
 
@@ -94,7 +93,7 @@ show_changes(const struct client_options *options, struct value changes)
 		struct change change;
 
 		if (options->json) {
-			output_to_json("", changes.items[i], JSON_COMPACT, &out);
+			value_to_json(changes.items[i], JSON_COMPACT, &out);
 			buf_add_byte(&out, '\n');
 			continue;
 		}

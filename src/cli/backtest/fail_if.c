@@ -1,10 +1,10 @@
 /* Evaluates --fail-if conditions (quality gates for CI) by translating them to
  * Rego:
  *
- *	reversals > 5 or replica_hours > 1.2 * now
+ *	reversals > 5 or replica_hours > 1.2 * baseline
  *
  *	fails if { input.reversals > 5 }
- *	fails if { input.replica_hours > 1.2 * input.now.replica_hours }
+ *	fails if { input.replica_hours > 1.2 * input.baseline.replica_hours }
  *
  * Only numbers, figure names and operators are copied into the rule, which
  * prevents code injection. */
@@ -74,7 +74,7 @@ unknown_name_error(const struct figures *figures, struct str token,
 	for (size_t i = 0; i < figures->n; i++)
 		buf_printf(&names, "%s, ", figures->items[i].name);
 	e = err_set(diag, ERR_INVAL,
-	    "--fail-if: unknown name " STR_FMT "; expected one of %snow",
+	    "--fail-if: unknown name " STR_FMT "; expected one of %sbaseline",
 	    STR_ARG(token), buf_cstr(&names));
 	buf_fini(&names);
 	return e;
@@ -94,8 +94,8 @@ write_comparison(const struct figures *figures, const char **at,
 		compares |= strchr("<>=", token.p[0]) != NULL;
 		if (lookup_figure(figures, token) != NULL)
 			buf_printf(out, "input." STR_FMT, STR_ARG(token));
-		else if (str_eq_c(token, "now") && figure != NULL)
-			buf_printf(out, "input.now.%s", figure);
+		else if (str_eq_c(token, "baseline") && figure != NULL)
+			buf_printf(out, "input.baseline.%s", figure);
 		else if (isdigit((unsigned char)token.p[0]) ||
 		    strchr("<>=!+-*/()", token.p[0]) != NULL)
 			buf_add_str(out, token);
@@ -133,7 +133,7 @@ write_rule(const struct figures *figures, const char *condition,
 static struct value
 build_input(struct arena *arena, const struct figures *figures)
 {
-	struct value candidate = value_object_from(NULL, 0), now = candidate;
+	struct value candidate = value_object_from(NULL, 0), baseline = candidate;
 
 	for (size_t i = 0; i < figures->n; i++) {
 		const struct replay_figure *figure = &figures->items[i];
@@ -141,10 +141,10 @@ build_input(struct arena *arena, const struct figures *figures)
 
 		candidate = value_object_with(arena, candidate, name,
 		    value_number_from_double(arena, figure->candidate));
-		now = value_object_with(arena, now, name,
+		baseline = value_object_with(arena, baseline, name,
 		    value_number_from_double(arena, figure->baseline));
 	}
-	return value_object_with(arena, candidate, value_string_c("now"), now);
+	return value_object_with(arena, candidate, value_string_c("baseline"), baseline);
 }
 
 enum err

@@ -165,7 +165,7 @@ read_history(struct replay_job *job)
 		(struct wire_field[]){
 		    { "region", value_string_c(job->options->region) },
 		    { "begin", value_int(job->from_s - BACKTEST_WARMUP_S) },
-		    { "minutes", value_bool(true) }, { NULL, VALUE_UNDEF } }),
+		    { "checkpoints", value_bool(true) }, { NULL, VALUE_UNDEF } }),
 	    on_history_page, job);
 }
 

@@ -98,7 +98,7 @@ struct replay_figure {
 
 /* Evaluates a --fail-if condition and stores the result in `*ret`. The
  * condition consists of comparisons joined by `and` and `or`. A name is a
- * figure's candidate value, and `now` is the baseline value of the comparison's
+ * figure's candidate value, and `baseline` is the baseline value of the comparison's
  * first figure. Returns ERR_INVAL if the condition is invalid. */
 MUST_CHECK enum err fail_if_evaluate(const char *condition,
     const struct replay_figure figures[], size_t n, bool *ret,

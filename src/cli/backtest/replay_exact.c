@@ -201,9 +201,9 @@ record_mismatch(struct replay *replay, const struct row_decision *decision,
 			{ "key", value_string(decision->key) },
 			{ "revision", wire_u64(arena, decision->revision) },
 			{ "time", value_int(decision->time) },
-			{ "differs", value_string_c(result->difference) },
+			{ "difference", value_string_c(result->difference) },
 			{ "decided_by", value_string(result->program) },
-			{ "made_again_by", value_string_c(REGENT_VERSION) },
+			{ "replayed_by", value_string_c(REGENT_VERSION) },
 			{ NULL, VALUE_UNDEF } })));
 }
 
@@ -336,8 +336,8 @@ replay_unrecorded(struct replay *replay, const struct value *rows, size_t n)
 		    { "target", wire_text_c(options->target) },
 		    { "begin", value_int(first.time / NS_PER_S) },
 		    { "end", value_int(last.time / NS_PER_S + 1) },
-		    { "whole", value_bool(true) },
-		    { "taped", value_bool(true) }, { NULL, VALUE_UNDEF } }),
+		    { "with_inputs", value_bool(true) },
+		    { "prefer_recorded", value_bool(true) }, { NULL, VALUE_UNDEF } }),
 	    on_recordings_page, &batch);
 	for (size_t i = 0; code == EXIT_OK && i < n; i++)
 		if (!batch.found[i])
@@ -384,7 +384,7 @@ replay_all(struct replay *replay)
 		    { "region", wire_text_c(options->region) },
 		    { "target", wire_text_c(options->target) },
 		    { "begin", value_int(begin_s) },
-		    { "whole", value_bool(true) }, { NULL, VALUE_UNDEF } }),
+		    { "with_inputs", value_bool(true) }, { NULL, VALUE_UNDEF } }),
 	    on_decisions_page, replay);
 }
 
@@ -408,7 +408,7 @@ replay_show(const struct replay_options *options, struct value value)
 #define MISMATCH(FIELD) \
 	FIELD(key, STR, REQUIRED, "the object's key") \
 	FIELD(time, ANY, REQUIRED, "commit time") \
-	FIELD(differs, STR, REQUIRED, "the first step that differs") \
+	FIELD(difference, STR, REQUIRED, "the first step that differs") \
 	FIELD(decided_by, STR, REQUIRED, "Regent version that made the decision")
 WIRE_STRUCT(mismatch, MISMATCH)
 
@@ -421,7 +421,7 @@ write_text(const struct replay *replay, struct buf *out)
 		mismatch_read(replay->mismatches.items[i], &entry);
 		show_time(entry.time, out);
 		buf_printf(out, "  " STR_FMT "  " STR_FMT, STR_ARG(entry.key),
-		    STR_ARG(entry.differs));
+		    STR_ARG(entry.difference));
 		if (!str_eq_c(entry.decided_by, REGENT_VERSION))
 			buf_printf(out,
 			    " (decided by " STR_FMT
@@ -451,11 +451,11 @@ result_value(const struct replay *replay)
 
 	return wire_object(arena,
 	    (struct wire_field[]){ { "decisions", wire_u64(arena, replay->n) },
-		{ "differ", wire_u64(arena, replay->differ) },
-		{ "of_other_versions",
+		{ "differing", wire_u64(arena, replay->differ) },
+		{ "other_versions",
 		    wire_u64(arena, replay->other_versions) },
-		{ "not_known", wire_u64(arena, replay->unknown) },
-		{ "why_not",
+		{ "unknown", wire_u64(arena, replay->unknown) },
+		{ "error",
 		    replay->unknown == 0 ? VALUE_UNDEF :
 					   value_string_c(replay->last_error) },
 		{ "first",

@@ -49,8 +49,8 @@ difference_value(struct arena *arena,
 		return VALUE_UNDEF;
 	return wire_object(arena,
 	    (struct wire_field[]){ { "time", value_int(difference->tick_ns) },
-		{ "was", value_int(difference->baseline) },
-		{ "would_be", value_int(difference->candidate) },
+		{ "baseline", value_int(difference->baseline) },
+		{ "candidate", value_int(difference->candidate) },
 		{ "reason", value_string_c(difference->reason) },
 		{ NULL, VALUE_UNDEF } });
 }
@@ -61,10 +61,10 @@ target_value(struct arena *arena, const struct backtest_target *target)
 	return wire_object(arena,
 	    (struct wire_field[]){ { "key", value_string(target->key) },
 		{ "actual", figures_value(arena, &target->recorded.stats) },
-		{ "was", figures_value(arena, &target->baseline.stats) },
-		{ "would_be", figures_value(arena, &target->candidate.stats) },
-		{ "others", wire_u64(arena, target->n_divergences) },
-		{ "other_minutes",
+		{ "baseline", figures_value(arena, &target->baseline.stats) },
+		{ "candidate", figures_value(arena, &target->candidate.stats) },
+		{ "differences", wire_u64(arena, target->n_divergences) },
+		{ "differing_minutes",
 		    metric_round(arena, target->divergent_minutes) },
 		{ "first", difference_value(arena, &target->first) },
 		{ "last", difference_value(arena, &target->last) },
@@ -82,7 +82,7 @@ coverage_value(struct arena *arena, const struct replay_report *report)
 		{ "from", value_int(coverage->from_s * NS_PER_S) },
 		{ "to", value_int(coverage->to_s * NS_PER_S) },
 		{ "every_s", value_int(report->period_s) },
-		{ "known",
+		{ "coverage",
 		    metric_round(arena,
 			length_s <= 0 ?
 			    0 :
@@ -108,8 +108,8 @@ replay_value(struct arena *arena, const struct replay_report *report)
 	    (struct wire_field[]){ { "policy", value_string_c(report->policy) },
 		{ "region", value_string_c(report->region) },
 		{ "actual", totals_value(arena, &report->actual) },
-		{ "was", totals_value(arena, &report->baseline) },
-		{ "would_be", totals_value(arena, &report->candidate) },
+		{ "baseline", totals_value(arena, &report->baseline) },
+		{ "candidate", totals_value(arena, &report->candidate) },
 		{ "signals", coverage_value(arena, report) },
 		{ "targets", value_array(rows, report->n_targets) },
 		{ NULL, VALUE_UNDEF } });
@@ -161,7 +161,7 @@ table_row(struct arena *arena, const struct backtest_target *target,
 		{ "changes",
 		    first ? metric_round(arena, target->baseline.stats.changes) :
 			    value_string_c("") },
-		{ "others",
+		{ "differences",
 		    first ? wire_u64(arena, target->n_divergences) :
 			    value_string_c("") },
 		{ "difference", difference_value(arena, difference) },
@@ -175,10 +175,10 @@ write_targets(struct arena *arena, const struct replay_report *report,
 	static const struct show_column columns[] = {
 		{ "TARGET", "key", false },
 		{ "CHANGES", "changes", false },
-		{ "DIFFERENCES", "others", false },
+		{ "DIFFERENCES", "differences", false },
 		{ "FIRST/LAST", "difference.time", true },
-		{ "BASELINE", "difference.was", false },
-		{ "CANDIDATE", "difference.would_be", false },
+		{ "BASELINE", "difference.baseline", false },
+		{ "CANDIDATE", "difference.candidate", false },
 		{ "REASON", "difference.reason", false },
 		{ NULL, NULL, false },
 	};
@@ -207,8 +207,8 @@ write_totals(struct arena *arena, const struct replay_report *report,
 {
 	static const struct show_column columns[] = {
 		{ "TOTAL", "name", false },
-		{ "BASELINE", "was", false },
-		{ "CANDIDATE", "would_be", false },
+		{ "BASELINE", "baseline", false },
+		{ "CANDIDATE", "candidate", false },
 		{ "ACTUAL", "actual", false },
 		{ NULL, NULL, false },
 	};
@@ -217,8 +217,8 @@ write_totals(struct arena *arena, const struct replay_report *report,
 	wire_object(arena, \
 	    (struct wire_field[]){ { "name", value_string_c(#name) }, \
 		{ "actual", total_value(arena, report->actual.name) }, \
-		{ "was", total_value(arena, report->baseline.name) }, \
-		{ "would_be", total_value(arena, report->candidate.name) }, \
+		{ "baseline", total_value(arena, report->baseline.name) }, \
+		{ "candidate", total_value(arena, report->candidate.name) }, \
 		{ NULL, VALUE_UNDEF } }),
 		REPLAY_TOTALS(X)
 #undef X

@@ -33,7 +33,7 @@ static const struct option simulate_table[] = {
 	    "Set the random seed (default 1)", NULL },
 	{ "fail-if", 0, OPTION_TEXT, AT(fail_if), "CONDITION",
 	    "Exit with status 3 if the condition is true, such as 'good < 0.9 "
-	    "or opened > now'; now is the value for --with",
+	    "or opened > baseline'; baseline is the value for --with",
 	    NULL },
 	{ "output", 'o', OPTION_CHOICE, AT(output), "FORMAT",
 	    "Set the output format", outputs },
@@ -476,10 +476,10 @@ check_options(const struct call *call)
 	if (evaluate_fail_if(options, empty, &triggered, &diag) != OK)
 		return command_usage(call->command, "%s", diag.text);
 	return options->with != NULL ||
-		strstr(options->fail_if, "now") == NULL ?
+		strstr(options->fail_if, "baseline") == NULL ?
 	    EXIT_OK :
 	    command_usage(call->command,
-		"--fail-if: now requires --with");
+		"--fail-if: baseline requires --with");
 }
 
 static enum exit_code

@@ -1,5 +1,4 @@
 /* Prints responses as aligned tables, YAML-like text or JSON. */
-#include "api/deprecated_keys.h"
 #include "cli/client/client.h"
 
 struct value
@@ -93,7 +92,7 @@ show_json(const struct client_options *options, struct value value)
 		*options->json_out = value;
 		return;
 	}
-	output_to_json("", value, JSON_INDENT, &out);
+	value_to_json(value, JSON_INDENT, &out);
 	buf_add_byte(&out, '\n');
 	command_print(&out);
 	buf_fini(&out);
@@ -214,16 +213,13 @@ void
 show_value(const struct client_options *options, struct value value)
 {
 	struct buf out = { 0 };
-	struct arena *arena;
 
 	if (options->json || value.tag != VALUE_OBJECT) {
 		if (value_defined(value))
 			show_json(options, value);
 		return;
 	}
-	arena = arena_new();
-	show_lines(output_rename_keys(arena, value), 0, &out);
-	arena_free(arena);
+	show_lines(value, 0, &out);
 	command_print(&out);
 	buf_fini(&out);
 }

@@ -6,8 +6,7 @@
 #define COUNTS(FIELD) \
 	FIELD(leader, U64, OPTIONAL, "member ID; 0 if there is no leader") \
 	FIELD(members, U64, OPTIONAL, "number of members") \
-	FIELD##_AS(members_down, "away", U64, OPTIONAL, \
-	    "number of members that are down") \
+	FIELD(members_down, U64, OPTIONAL, "number of members that are down") \
 	FIELD(agents, U64, OPTIONAL, "number of registered agents") \
 	FIELD(reporting, U64, OPTIONAL, "number of agents that report")
 WIRE_STRUCT(counts, COUNTS)

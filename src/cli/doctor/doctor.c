@@ -11,7 +11,7 @@
 #define HEALTH_REPORT(FIELD) \
 	FIELD(health, STR, REQUIRED, "healthy, degraded, critical or unknown") \
 	FIELD(problems, LIST, REQUIRED, "WIRE_PROBLEM items") \
-	FIELD##_AS(problems_omitted, "more", U64, OPTIONAL, "problems beyond the limit")
+	FIELD(problems_omitted, U64, OPTIONAL, "problems beyond the limit")
 WIRE_STRUCT(health_report, HEALTH_REPORT)
 
 bool
@@ -138,7 +138,7 @@ fetch_problems(struct doctor *doctor, bool has_leader)
 		response = doctor_call(doctor, "health", NO_ARGS);
 	has_leader = response.code == OK;
 	if (!has_leader)
-		response = doctor_call(doctor, "health alone", NO_ARGS);
+		response = doctor_call(doctor, "health local", NO_ARGS);
 	health_report_read(response.result, &report);
 	if (report.problems.tag == VALUE_ARRAY)
 		doctor->problems = report.problems;

@@ -14,14 +14,14 @@ enum { AGENT_TIMEOUT_MS = 5000 };
 	FIELD(members, LIST, REQUIRED, "NODE_VIEW items")
 WIRE_STRUCT(cluster_view, CLUSTER_VIEW)
 
-/* The fields of a row of "cluster status", of `heard` in "agent list", or of /health. */
+/* The fields of a row of "cluster status", of `liveness` in "agent list", or of /health. */
 #define NODE_VIEW(FIELD) \
 	FIELD(id, U64, OPTIONAL, "member ID") \
 	FIELD(role, STR, OPTIONAL, "a member's role, or unreachable") \
 	FIELD(clock_ms, I64, OPTIONAL, "a member's clock offset") \
 	FIELD(agent, STR, OPTIONAL, "agent ID") \
 	FIELD(region, STR, OPTIONAL, "the agent's region") \
-	FIELD(silent_ms, U64, NO_DEFAULT, "time since the agent's last message") \
+	FIELD(last_seen_ms, U64, NO_DEFAULT, "time since the agent's last message") \
 	FIELD(stopped, BOOL, OPTIONAL, "the agent has shut down") \
 	FIELD(node, MAP, OPTIONAL, "its NODE_STATUS")
 WIRE_STRUCT(node_view, NODE_VIEW)
@@ -108,8 +108,8 @@ doctor_agent_is_reporting(struct value row)
 {
 	struct node_view heard;
 
-	node_view_read(show_value_at(row, "heard"), &heard);
-	return !heard.stopped && heard.silent_ms < NODE_UNREACHED_S * 1000;
+	node_view_read(show_value_at(row, "liveness"), &heard);
+	return !heard.stopped && heard.last_seen_ms < NODE_UNREACHED_S * 1000;
 }
 
 static void
@@ -127,7 +127,7 @@ check_agents(struct doctor *doctor, struct worst *worst)
 			continue;
 		n++;
 		node = (struct node){ .region = agent.region, .agent = agent.agent,
-			.status = node_status_parse(show_value_at(row, "heard.node")) };
+			.status = node_status_parse(show_value_at(row, "liveness.node")) };
 		track_worst(worst, &node);
 		add_working_sources(doctor, &node);
 		check_host_names(doctor, &node);

@@ -28,7 +28,7 @@ send_check(struct doctor *doctor, const struct manifest_object *object, bool new
 {
 	return doctor_call(doctor, object->kind == ROW_TARGET ? "target check" : "circuit check",
 	    (struct wire_field[]){ { "key", value_string(object->key) }, { "spec", object->spec },
-		{ "new_region", value_bool(new_region) }, { NULL, VALUE_UNDEF } });
+		{ "create_region", value_bool(new_region) }, { NULL, VALUE_UNDEF } });
 }
 
 /* Metrics */
@@ -60,7 +60,7 @@ add_query(struct doctor *doctor, struct str key, struct value_pair query, struct
     struct str error)
 {
 	struct value result = error.len != 0 ? value_string(error) : value_get(values, query.key);
-	struct str name = value_str(query.key), why = wire_str_or(result, "why", STR(""));
+	struct str name = value_str(query.key), why = wire_str_or(result, "reason", STR(""));
 
 	if (value_defined(result) || doctor->options->files.n != 0)
 		IGNORE_RESULT(map_put(&doctor->queried, key, doctor));
@@ -261,7 +261,7 @@ check_target(struct doctor *doctor, const struct row_target *target)
 	} else {
 		doctor_add(doctor, SECTION_METRIC, CHECK_WARN, "Try again after the next tick.",
 		    STR_FMT " cannot be evaluated: " STR_FMT, STR_ARG(target->key),
-		    STR_ARG(wire_str_or(response.result, "now_why_not",
+		    STR_ARG(wire_str_or(response.result, "now_error",
 			str_from_c(response.text))));
 	}
 	if (doctor->checks.n == n_before)

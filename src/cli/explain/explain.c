@@ -9,17 +9,14 @@
 #define OBJECT_STATE(FIELD) \
 	FIELD(key, ANY, REQUIRED, "the object's key") \
 	FIELD(desired, ANY, OPTIONAL, "targets only") \
-	FIELD##_AS(target_override, "pin", ANY, OPTIONAL, "a target's override") \
 	FIELD(mode, ANY, OPTIONAL, "circuits only") \
-	FIELD##_AS(computed_state, "machine", ANY, OPTIONAL, \
-	    "the circuit's computed state") \
-	FIELD##_AS(circuit_override, "forced", ANY, OPTIONAL, \
-	    "a circuit's override")
+	FIELD(computed_state, ANY, OPTIONAL, "the circuit's computed state") \
+	FIELD(override, ANY, OPTIONAL, "an operator's override")
 WIRE_STRUCT(object_state, OBJECT_STATE)
 #define OVERRIDE(FIELD) \
 	FIELD(key, STR, OPTIONAL, "scope of an emergency stop") \
 	FIELD(kind, STR, OPTIONAL, "pause or set") \
-	FIELD##_AS(user, "by", ANY, REQUIRED, "user") \
+	FIELD(user, ANY, REQUIRED, "user") \
 	FIELD(time, ANY, REQUIRED, "start time") \
 	FIELD(until, ANY, OPTIONAL, "expiry time") \
 	FIELD(note, ANY, OPTIONAL, "reason")
@@ -64,16 +61,12 @@ override_line(struct value row, struct buf *out)
 {
 	struct object_state object;
 	struct override override;
-	bool is_target;
 
 	object_state_read(row, &object);
-	is_target = value_defined(object.target_override);
-	override_read(is_target ? object.target_override :
-				  object.circuit_override,
-	    &override);
+	override_read(object.override, &override);
 	show_text(object.key, out);
 	buf_add_byte(out, ' ');
-	if (is_target) {
+	if (!value_defined(object.mode)) {
 		show_text(object.desired, out);
 		buf_add_c(out, str_eq_c(override.kind, "pause") ?
 		    ": paused by " : ": set by ");
@@ -301,7 +294,7 @@ explain_sub_breakers(struct value zones, const char *kind, struct buf *out)
 	FIELD(state, ANY, OPTIONAL, "state of the local breaker") \
 	FIELD(until, ANY, OPTIONAL, "expiry time") \
 	FIELD(decided_by, ANY, OPTIONAL, "policy or thresholds") \
-	FIELD##_AS(explanation, "why", ANY, OPTIONAL, "one-line explanation")
+	FIELD(reason, ANY, OPTIONAL, "one-line explanation")
 WIRE_STRUCT(local_breaker, LOCAL_BREAKER)
 
 void
@@ -330,9 +323,9 @@ explain_local_breakers(struct value list, bool agent_scope, struct buf *out)
 			buf_add_c(out, ", decided by ");
 			show_text(breaker.decided_by, out);
 		}
-		if (breaker.explanation.len != 0) {
+		if (breaker.reason.len != 0) {
 			buf_add_c(out, ": ");
-			show_text(breaker.explanation, out);
+			show_text(breaker.reason, out);
 		}
 		buf_add_byte(out, '\n');
 	}

@@ -9,22 +9,17 @@
 	FIELD(time, I64, OPTIONAL, "the controller's clock") \
 	FIELD(last_change, ANY, OPTIONAL, "latest decision that changed the object") \
 	FIELD(hook, ANY, OPTIONAL, "result of the last actuation") \
-	FIELD##_AS(local_breakers, "own", ANY, OPTIONAL, \
-	    "agents whose local breaker is open") \
+	FIELD(local_breakers, ANY, OPTIONAL, "agents whose local breaker is open") \
 	FIELD(missing, ANY, OPTIONAL, "actuator agent that is not registered") \
 	FIELD(now, ANY, OPTIONAL, "result of evaluating now") \
-	FIELD##_AS(now_error, "now_why_not", ANY, OPTIONAL, \
-	    "error of evaluating now") \
+	FIELD(now_error, ANY, OPTIONAL, "error of evaluating now") \
 	FIELD(newest, ANY, OPTIONAL, "latest decision, if it has no recorded " \
 	    "input") \
 	FIELD(decision, ANY, OPTIONAL, "latest decision with a recorded input") \
 	FIELD(rules, ANY, OPTIONAL, "rule results for that input") \
-	FIELD##_AS(rules_error, "rules_why_not", ANY, OPTIONAL, \
-	    "error of evaluating the rules") \
-	FIELD##_AS(data_changed, "other_data", ANY, OPTIONAL, \
-	    "data.external has changed since the " \
-	    "decision") \
-	FIELD##_AS(explanation, "why", ANY, OPTIONAL, "conditions of each rule")
+	FIELD(rules_error, ANY, OPTIONAL, "error of evaluating the rules") \
+	FIELD(data_changed, ANY, OPTIONAL, "data.external has changed since the decision") \
+	FIELD(explanation, ANY, OPTIONAL, "conditions of each rule")
 WIRE_STRUCT(explanation, EXPLANATION)
 
 #define EVALUATION(FIELD) \
@@ -44,9 +39,7 @@ WIRE_STRUCT(explanation, EXPLANATION)
 	FIELD(trace, ANY, OPTIONAL, "one line per guard") \
 	FIELD(failure, ANY, OPTIONAL, "reason why the policy has no result") \
 	FIELD(state, ANY, OPTIONAL, "circuits only") \
-	FIELD##_AS(explanation, "why", ANY, OPTIONAL, \
-	    "a target's rule conditions or a circuit's " \
-	    "reasons") \
+	FIELD(explanation, ANY, OPTIONAL, "a target's rule conditions or a circuit's reasons") \
 	FIELD(input, ANY, OPTIONAL, "the policy's current input")
 WIRE_STRUCT(evaluation, EVALUATION)
 

@@ -314,9 +314,7 @@ static const struct entry source_signals[] = {
 #define NEED_REQUIRED "required"
 #define NEED_OPTIONAL ""
 #define NEED_NO_DEFAULT ""
-#define FIELD(name, type, need, description) FIELD_AS(name, #name, type, need, description)
-#define FIELD_AS(name, key, type, need, description) \
-	{ key, TYPE_##type, NEED_##need, description },
+#define FIELD(name, type, need, description) { #name, TYPE_##type, NEED_##need, description },
 static const struct entry hook[] = { WIRE_SCALE(FIELD) };
 static const struct entry observer[] = { WIRE_COUNTED(FIELD) };
 static const struct entry sources[] = { COLLECTOR_KEYS_TOP(FIELD) };
@@ -328,14 +326,13 @@ static const struct entry source_rule[] = { COLLECTOR_KEYS_RULE(FIELD) };
 
 /* The fields of each message, ended by an entry without a name. */
 static const struct entry messages[WIRE__COUNT][WIRE_FIELDS_MAX + 1] = {
-#define MESSAGE(ident, name, wire_name, channel, description) [WIRE_##ident] = {
+#define MESSAGE(ident, name, channel, description) [WIRE_##ident] = {
 #define END },
 #include "api/wire/message.def"
 #undef MESSAGE
 #undef END
 };
 #undef FIELD
-#undef FIELD_AS
 
 static const struct {
 	const char *name;
@@ -399,7 +396,7 @@ reference_table_add(struct str name, struct buf *out)
 		add_limits(out);
 		return true;
 	}
-	if (str_eq_c(name, "compared")) {
+	if (str_eq_c(name, "comparison")) {
 		add_compared(out);
 		return true;
 	}

@@ -1,4 +1,4 @@
-/* Tables of the evidence in a rollout's `compared`. */
+/* Tables of the evidence in a rollout's `comparison`. */
 #include "cli/rollout/evidence.h"
 
 #include <inttypes.h>
@@ -91,15 +91,16 @@ static void
 add_replay(struct arena *arena, struct value statistics, struct buf *out)
 {
 	static const struct show_column columns[] = { { "REPLAY", "name", false },
-		{ "CURRENT", "now", false }, { "CANDIDATE", "then", false }, { 0 } };
-	static const struct figure now = { "now", "", 100, 100 }, then = { "then", "", 100, 100 };
+		{ "CURRENT", "current", false }, { "CANDIDATE", "candidate", false }, { 0 } };
+	static const struct figure current = { "current", "", 100, 100 };
+	static const struct figure candidate = { "candidate", "", 100, 100 };
 	VEC(struct value) rows = { 0 };
 
 	for (uint32_t i = 0; statistics.tag == VALUE_OBJECT && i < statistics.len; i++) {
 		struct value_pair pair = statistics.pairs[i];
 		const struct wire_field fields[] = { { "name", pair.key },
-			{ "now", value_string_c(format_figure(arena, pair.val, &now)) },
-			{ "then", value_string_c(format_figure(arena, pair.val, &then)) },
+			{ "current", value_string_c(format_figure(arena, pair.val, &current)) },
+			{ "candidate", value_string_c(format_figure(arena, pair.val, &candidate)) },
 			{ NULL, VALUE_UNDEF } };
 
 		avec_push(arena, &rows, wire_object(arena, fields));
@@ -112,7 +113,7 @@ rollout_evidence_write(struct arena *arena, const struct row_rollout_comparison 
     struct buf *out)
 {
 	static const struct show_column differences[] = { { "DIFFERENCES", "key", false },
-		{ "VERDICT", "verdict", false }, { "TICKS", "times", false },
+		{ "VERDICT", "verdict", false }, { "TICKS", "ticks", false },
 		{ "LARGEST", "summary", false }, { 0 } };
 	static const struct show_column stress[] = { { "STRESS TESTS", "key", false },
 		{ "VERDICT", "verdict", false }, { "SCENARIO", "scenario", false },

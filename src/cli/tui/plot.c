@@ -48,7 +48,7 @@ static const struct plot_options defaults = { .since_ns = 3 * 3600 * NS_PER_S };
 	FIELD(from, I64, REQUIRED, "Unix seconds") \
 	FIELD(to, I64, REQUIRED, "Unix seconds") \
 	FIELD(step, I64, OPTIONAL, "seconds per point of a metric") \
-	FIELD(measured, I64, OPTIONAL, "end of the last measured interval") \
+	FIELD(measured_until, I64, OPTIONAL, "end of the last measured interval") \
 	FIELD(current, MAP, OPTIONAL, "its values by metric name, unless it is too old") \
 	FIELD(steps, LIST, REQUIRED, "rows indexed by STEP_*") \
 	FIELD(signals, MAP, OPTIONAL, "points by metric name")
@@ -125,7 +125,7 @@ sample_metric(const struct plot *plot, const struct value_pair *metric)
 
 		if (series->step <= 0) /* An older controller sends one value per point. */
 			points[i] = chart_point(value_get(metric->val, value_int((int64_t)i)));
-		else if (i + 1 == plot->n || series->from + after_s >= series->measured)
+		else if (i + 1 == plot->n || series->from + after_s >= series->measured_until)
 			points[i] = chart_point(value_get(series->current, metric->key));
 		else
 			points[i] = chart_point(value_get(metric->val,
@@ -261,7 +261,7 @@ plot_key(const struct call *call, const char *key)
 	struct buf out = { 0 };
 	struct value result;
 	enum exit_code code = client_call(&options->client, call->arena,
-	    "board history", wire_object(call->arena, args), STR(""), &result);
+	    "dashboard history", wire_object(call->arena, args), STR(""), &result);
 
 	if (code == EXIT_NOTFOUND)
 		key_print_suggestions(&options->client, call->arena, key,

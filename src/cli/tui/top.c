@@ -295,8 +295,8 @@ reload(struct top *top)
 	struct value now, objects;
 	struct page page;
 
-	if (!request(top, arena, "board now", none, &now) ||
-	    !request(top, arena, "board objects", list_args, &objects)) {
+	if (!request(top, arena, "dashboard overview", none, &now) ||
+	    !request(top, arena, "dashboard objects", list_args, &objects)) {
 		collect_errors(top);
 		top->disconnected = true;
 		arena_free(arena); /* keep the previous data */

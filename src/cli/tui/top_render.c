@@ -16,19 +16,18 @@ enum {
 };
 
 #define OVERVIEW(FIELD) \
-	FIELD##_AS(alerts, "needs", LIST, OPTIONAL, "active alerts") \
+	FIELD(alerts, LIST, OPTIONAL, "active alerts") \
 	FIELD(health, STR, OPTIONAL, "healthy, degraded, critical or unknown") \
-	FIELD(more, U64, OPTIONAL, "alerts that are not listed")
+	FIELD(problems_omitted, U64, OPTIONAL, "alerts that are not listed")
 WIRE_STRUCT(overview, OVERVIEW)
 
 #define ALERT(FIELD) \
-	FIELD(title, STR, OPTIONAL, "summary") \
-	FIELD##_AS(severity, "level", I64, REQUIRED, \
-	    "0 = critical, 1 = warning, 2 = override")
+	FIELD(summary, STR, OPTIONAL, "summary") \
+	FIELD(severity, I64, REQUIRED, "0 = critical, 1 = warning, 2 = override")
 WIRE_STRUCT(alert, ALERT)
 
 #define OVERRIDE(FIELD) \
-	FIELD##_AS(user, "by", STR, REQUIRED, "user") \
+	FIELD(user, STR, REQUIRED, "user") \
 	FIELD(note, STR, OPTIONAL, "reason") \
 	FIELD(until, I64, OPTIONAL, "Unix seconds; 0 if there is no expiry")
 WIRE_STRUCT(override, OVERRIDE)
@@ -236,7 +235,7 @@ screen_write_status(struct value response, struct buf *out)
 	uint64_t n_alerts;
 
 	overview_read(response, &now);
-	n_alerts = now.more;
+	n_alerts = now.problems_omitted;
 	for (uint32_t i = 0; value_defined(now.alerts) && i < now.alerts.len;
 	     i++) {
 		struct alert need;
@@ -249,6 +248,6 @@ screen_write_status(struct value response, struct buf *out)
 	cluster_summary_write(response, out);
 	buf_printf(out, ", alerts: %" PRIu64, n_alerts);
 	alert_read(value_get(now.alerts, value_int(0)), &worst);
-	if (worst.title.len != 0 && worst.severity < SEVERITY_INFO)
-		buf_printf(out, " (" STR_FMT ")", STR_ARG(worst.title));
+	if (worst.summary.len != 0 && worst.severity < SEVERITY_INFO)
+		buf_printf(out, " (" STR_FMT ")", STR_ARG(worst.summary));
 }

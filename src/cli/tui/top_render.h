@@ -16,9 +16,7 @@ enum screen_severity {
 #define SCREEN_OBJECT(FIELD) \
 	FIELD(key, STR, REQUIRED, "key of the object") \
 	FIELD(circuit, BOOL, REQUIRED, "true for a circuit, false for a target") \
-	FIELD##_AS(alert, "needs", STR, REQUIRED, \
-	    "alert kind, such as open or stuck; may be " \
-	    "empty") \
+	FIELD(alert, STR, REQUIRED, "alert kind, such as open or stuck; may be empty") \
 	FIELD(desired, ANY, OPTIONAL, "desired replicas") \
 	FIELD(observed, ANY, OPTIONAL, "observed replicas") \
 	FIELD(max, ANY, OPTIONAL, "maximum replicas") \
@@ -26,7 +24,7 @@ enum screen_severity {
 	    "after]") \
 	FIELD(state, STR, OPTIONAL, "a circuit's effective state") \
 	FIELD(current, ANY, OPTIONAL, "a circuit's metrics of the last 10 seconds") \
-	FIELD##_AS(override, "held", MAP, OPTIONAL, "operator override") \
+	FIELD(override, MAP, OPTIONAL, "operator override") \
 	FIELD(reason, STR, OPTIONAL, "reason of the last decision")
 WIRE_STRUCT(screen_object, SCREEN_OBJECT)
 

@@ -37,9 +37,7 @@ struct token_proposal {
 	FIELD(agent, STR, REQUIRED, "agent ID") \
 	FIELD(region, STR, REQUIRED, "region of the agent") \
 	FIELD(request, STR, REQUIRED, "certificate signing request, in PEM") \
-	FIELD##_AS(proof, "proved", STR, REQUIRED, \
-	    "signature of the request by the token, " \
-	    "in hex")
+	FIELD(proof, STR, REQUIRED, "signature of the request by the token, in hex")
 WIRE_STRUCT(enroll_args, ENROLL_ARGS)
 
 /* Creating tokens */

@@ -227,7 +227,7 @@ agent_registry_describe(const struct agent_registry *registry,
 		return VALUE_UNDEF;
 	return wire_object(arena,
 	    (struct wire_field[]){
-		{ "silent_ms",
+		{ "last_seen_ms",
 		    liveness == NULL ?
 			VALUE_UNDEF :
 			value_int((clock_mono_ns() - liveness->last_ns) /
@@ -236,15 +236,15 @@ agent_registry_describe(const struct agent_registry *registry,
 		    liveness == NULL || liveness->revision == 0 ?
 			VALUE_UNDEF :
 			wire_u64(arena, liveness->revision) },
-		{ "refused",
+		{ "rejected_revision",
 		    liveness == NULL || liveness->refused == 0 ?
 			VALUE_UNDEF :
 			wire_u64(arena, liveness->refused) },
-		{ "why",
+		{ "reason",
 		    liveness == NULL || liveness->reason[0] == '\0' ?
 			VALUE_UNDEF :
 			value_string_c(arena_strdup(arena, liveness->reason)) },
-		{ "twin",
+		{ "duplicate_id",
 		    liveness == NULL || liveness->duplicate_ns == 0 ?
 			VALUE_UNDEF :
 			value_bool(true) },

@@ -18,9 +18,9 @@
 	FIELD(path, STR, OPTIONAL, "document path below data.external") \
 	FIELD(version, U64, OPTIONAL, "version to show") \
 	FIELD(if_revision, ANY, OPTIONAL, "required current revision") \
-	FIELD##_AS(create_region, "new_region", BOOL, OPTIONAL, "allow an unknown region") \
-	FIELD##_AS(stop_on_difference, "careful", BOOL, OPTIONAL, "stop if the dry run differs") \
-	FIELD##_AS(max_change_percent, "change", U64, NO_DEFAULT, "tolerated change, in percent") \
+	FIELD(create_region, BOOL, OPTIONAL, "allow an unknown region") \
+	FIELD(stop_on_difference, BOOL, OPTIONAL, "stop if the dry run differs") \
+	FIELD(max_change_percent, U64, NO_DEFAULT, "tolerated change, in percent") \
 	FIELD(dry_run, BOOL, OPTIONAL, "validate only; change nothing") \
 	FIELD(deletion, BOOL, OPTIONAL, "the dry run is that of a deletion") \
 	FIELD(approve, STR, OPTIONAL, "reason to apply a change that would be held") \
@@ -277,7 +277,7 @@ static void
 finish_with_findings(struct submission *submission, struct value result, uint64_t revision)
 {
 	if (value_defined(submission->dry_run.findings))
-		result = value_object_with(submission->arena, result, value_string_c("trial"),
+		result = value_object_with(submission->arena, result, value_string_c("dry_run"),
 		    submission->dry_run.findings);
 	finish(submission, OK, "", result, revision);
 }

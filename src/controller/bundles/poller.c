@@ -667,7 +667,7 @@ source_list_failures(struct request *request, struct state_view *view,
 			items[n++] = wire_object(arena, (struct wire_field[]){
 			    { "region", value_string(row.region) },
 			    { "url", value_string(row.source.url) },
-			    { "why", value_string(row.error.text) },
+			    { "reason", value_string(row.error.text) },
 			    { NULL, VALUE_UNDEF } });
 	}
 	*ret = value_array(items, n);

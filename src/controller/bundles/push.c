@@ -5,7 +5,8 @@
  *
  * Activation includes a dry run on live input. A version that does not pass it needs an
  * approval, unless a rollout judges it. A client's version is then refused, and a polled one is
- * stored as held. With `careful`, harmless findings are also returned and nothing changes.
+ * stored as held. With `stop_on_difference`, harmless findings are also returned and
+ * nothing changes.
  * A rollback only has its signature verified (reactivate.c). */
 #include <stdio.h>
 
@@ -249,7 +250,7 @@ static struct value
 with_findings(const struct push *push, struct value result)
 {
 	return !value_defined(push->dry_run.findings) ? result : value_object_with(
-	    push->request->arena, result, value_string_c("trial"), push->dry_run.findings);
+	    push->request->arena, result, value_string_c("dry_run"), push->dry_run.findings);
 }
 
 /* Responds with the findings and returns true if the client wants to confirm
@@ -603,7 +604,7 @@ bundle_push(struct bundle_service *service, struct request *request,
 		e = err_set(&diag, ERR_LIMIT, "the bundle is larger than %d bytes",
 		    STATE_BUNDLE_MAX);
 	if (e == OK && get_push_args(request).activate.tag == VALUE_FALSE &&
-	    value_defined(get_push_args(request).release))
+	    value_defined(get_push_args(request).rules))
 		e = err_set(&diag, ERR_INVAL, "--no-activate starts no rollout: give the "
 		    "durations to `regent rollout start`");
 	if (e == OK)

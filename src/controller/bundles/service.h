@@ -41,14 +41,11 @@ void bundle_note_source(struct request *request);
 #define PUSH_ARGS(FIELD) \
 	FIELD(version, U64, OPTIONAL, "bundle version") \
 	FIELD(activate, ANY, OPTIONAL, "false stores without activating") \
-	FIELD##_AS(stop_on_difference, "careful", BOOL, OPTIONAL, \
-	    "stop if the dry run differs") \
+	FIELD(stop_on_difference, BOOL, OPTIONAL, "stop if the dry run differs") \
 	FIELD(dry_run, BOOL, OPTIONAL, "validate only; change nothing") \
-	FIELD##_AS(max_change_percent, "change", U64, NO_DEFAULT, \
-	    "tolerated change, in percent") \
-	FIELD##_AS(create_region, "new_region", BOOL, OPTIONAL, \
-	    "allow an unknown region") \
-	FIELD(release, MAP, OPTIONAL, "overrides of the rollout rules") \
+	FIELD(max_change_percent, U64, NO_DEFAULT, "tolerated change, in percent") \
+	FIELD(create_region, BOOL, OPTIONAL, "allow an unknown region") \
+	FIELD(rules, MAP, OPTIONAL, "overrides of the rollout rules") \
 	FIELD(approve, STR, OPTIONAL, "reason for approving a large change") \
 	FIELD(if_revision, ANY, OPTIONAL, "required current revision") \
 	FIELD(note, STR, OPTIONAL, "reason, for the audit log") \

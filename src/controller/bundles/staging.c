@@ -198,7 +198,7 @@ static enum err
 apply_overrides(const struct staging *s, const struct staging_request *r,
     struct staging_plan *plan, struct diag *diag)
 {
-	struct value overrides = r->args->release;
+	struct value overrides = r->args->rules;
 
 	if (!value_defined(s->rules)) {
 		plan->rules = r->in_steps && !value_defined(overrides) ?
@@ -307,13 +307,13 @@ staging_plan_make(struct state_view *view, const struct staging_request *r,
 	struct staging s = { .rules = VALUE_UNDEF };
 	enum err e;
 
-	if (str_eq_c(region, "*") && (r->in_steps || value_defined(r->args->release)))
+	if (str_eq_c(region, "*") && (r->in_steps || value_defined(r->args->rules)))
 		return err_set(diag, ERR_REFUSED,
 		    "the default bundle cannot be staged: choose a region with --region");
 	if (str_eq_c(region, "*"))
 		return r->args->approve.len != 0 ? OK :
 		    check_followers(view, arena, ", or use --approve REASON", diag);
-	e = rollout_rules_validate(r->args->release, diag);
+	e = rollout_rules_validate(r->args->rules, diag);
 	if (e == OK)
 		e = staging_read(view, region, arena, &s, diag);
 	if (e == OK)

@@ -25,15 +25,15 @@ static const struct {
 	{ STATE_ROLLBACK_DATA, "data", "document rolled back" },
 	{ STATE_PUT_TARGET, "operator", "put" },
 	{ STATE_DELETE_TARGET, "operator", "deleted" },
-	{ STATE_PIN_TARGET, "operator", "pinned" },
-	{ STATE_RELEASE_TARGET, "operator", "resumed" },
+	{ STATE_PIN_TARGET, "operator", "overridden" },
+	{ STATE_RELEASE_TARGET, "operator", "released" },
 	{ STATE_PUT_CIRCUIT, "operator", "put" },
 	{ STATE_DELETE_CIRCUIT, "operator", "deleted" },
 	{ STATE_FORCE_CIRCUIT, "operator", "forced" },
 	{ STATE_RELEASE_CIRCUIT, "operator", "released" },
 };
 
-/* Returns a label such as "checkout pinned at 12" or "eu rolled back to bundle 14". */
+/* Returns a label such as "checkout overridden at 12" or "eu rolled back to bundle 14". */
 static const char *
 short_text(struct arena *arena, struct str key, const char *label,
     struct value args)
@@ -68,12 +68,12 @@ annotation_value(struct arena *arena, const struct row_audit *row, size_t i)
 	bool object = is_about_object(i);
 
 	return wire_object(arena,
-	    (struct wire_field[]){ { "t", value_int(row->time / NS_PER_S) },
+	    (struct wire_field[]){ { "time", value_int(row->time / NS_PER_S) },
 		{ "kind", value_string_c(annotations[i].kind) },
 		{ "key", object ? value_string(row->key) : VALUE_UNDEF },
 		{ "region", value_string(state_path_scope(row->key).region) },
-		{ "by", row_text(row->user) }, { "text", row_text(row->note) },
-		{ "short",
+		{ "user", row_text(row->user) }, { "note", row_text(row->note) },
+		{ "label",
 		    value_string_c(short_text(arena, row->key,
 			annotations[i].label, row->args)) },
 		{ NULL, VALUE_UNDEF } });

@@ -26,7 +26,7 @@ version_value(struct arena *arena, struct value row)
 	return wire_object(arena, (struct wire_field[]){
 	    { "version", wire_u64(arena, version.version) },
 	    { "time", value_int(version.time / NS_PER_S) },
-	    { "by", row_text(version.user) },
+	    { "user", row_text(version.user) },
 	    { "note", row_text(version.note) },
 	    { "from", row_text(version.from) },
 	    { "size", wire_u64(arena, version.size) },
@@ -424,11 +424,11 @@ run_agents(struct request *request)
 }
 
 const struct rpc_command inventory_commands[] = {
-	{ "board agents", ROW_VIEWER, SCOPE_ANY_REGION, ROUTE_LEADER,
+	{ "dashboard agents", ROW_VIEWER, SCOPE_ANY_REGION, ROUTE_LEADER,
 	    run_agents, agents_args_specs },
-	{ "board bundles", ROW_VIEWER, SCOPE_ANY_REGION, ROUTE_READ,
+	{ "dashboard bundles", ROW_VIEWER, SCOPE_ANY_REGION, ROUTE_READ,
 	    run_bundles, NULL },
-	{ "board files", ROW_VIEWER, SCOPE_REGION, ROUTE_READ,
+	{ "dashboard files", ROW_VIEWER, SCOPE_REGION, ROUTE_READ,
 	    run_files, files_args_specs },
 	{ NULL },
 };

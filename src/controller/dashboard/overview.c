@@ -12,8 +12,8 @@ alert_value(const struct problem *problem, struct arena *arena)
 
 	return value_copy(arena, wire_object(arena, (struct wire_field[]){
 	    { "type", value_string_c(type->name) },
-	    { "level", value_int(type->severity) },
-	    { "word", value_string_c(problem->label) },
+	    { "severity", value_int(type->severity) },
+	    { "status", value_string_c(problem->label) },
 	    { "key", row_text(problem->key) },
 	    { "agent", row_text(problem->agent) },
 	    /* The page links an alert with a region to that region's policies. */
@@ -21,10 +21,10 @@ alert_value(const struct problem *problem, struct arena *arena)
 		VALUE_UNDEF },
 	    { "since", time_value(problem->since_s) },
 	    { "until", time_value(problem->until_s) },
-	    { "title", value_string_c(problem->summary) },
-	    { "text", value_string_c(problem->cause) },
+	    { "summary", value_string_c(problem->summary) },
+	    { "cause", value_string_c(problem->cause) },
 	    { "remedy", value_string_c(problem->remedy) },
-	    { "cmd", value_string_c(problem->command) },
+	    { "command", value_string_c(problem->command) },
 	    { NULL, VALUE_UNDEF } }));
 }
 
@@ -48,8 +48,8 @@ build_overview(struct response_ctx *ctx, struct value *ret, struct diag *diag)
 	*ret = wire_object(arena, (struct wire_field[]){
 	    { "time", value_int(ctx->now_s) },
 	    { "revision", wire_u64(arena, replica_revision(dashboard->replica)) },
-	    { "needs", value_array(alerts, report.n) },
-	    { "marks", annotations },
+	    { "alerts", value_array(alerts, report.n) },
+	    { "annotations", annotations },
 	    { "groups", status_cache_list_groups(dashboard->status_cache, arena) },
 	    { NULL, VALUE_UNDEF } });
 	summary = health_summary(dashboard->health, &report, ctx->filter.access, arena);
@@ -64,11 +64,11 @@ run_overview(struct request *request)
 	response_cache_serve(request, build_overview, NULL);
 }
 
-/* "board alone" is the fallback for a member that cannot reach a leader. */
+/* "dashboard overview local" is the fallback for a member that cannot reach a leader. */
 const struct rpc_command overview_commands[] = {
-	{ "board now", ROW_VIEWER, SCOPE_ANY_REGION, ROUTE_LEADER,
+	{ "dashboard overview", ROW_VIEWER, SCOPE_ANY_REGION, ROUTE_LEADER,
 	    run_overview, NULL },
-	{ "board alone", ROW_VIEWER, SCOPE_ANY_REGION, ROUTE_LOCAL,
+	{ "dashboard overview local", ROW_VIEWER, SCOPE_ANY_REGION, ROUTE_LOCAL,
 	    run_overview, NULL },
 	{ NULL },
 };

@@ -103,7 +103,7 @@ build_key(const struct request *request, struct buf *ret)
 	buf_add_c(ret, " of");
 	for (size_t i = 0; i < access->grants.n; i++) {
 		buf_printf(ret, " " STR_FMT "/", STR_ARG(access->grants.items[i].region));
-		buf_add_str(ret, access->grants.items[i].space);
+		buf_add_str(ret, access->grants.items[i].namespace);
 	}
 }
 

@@ -5,7 +5,6 @@
 
 #include <stdlib.h>
 
-#include "api/deprecated_keys.h"
 #include "controller/rpc/http_bridge.h"
 
 enum {
@@ -81,14 +80,14 @@ struct route {
 };
 
 static const struct route routes[] = {
-	{ "overview", "board now", "board alone", false },
-	{ "objects", "board objects", NULL, false },
-	{ "history/", "board history", NULL, false },
+	{ "overview", "dashboard overview", "dashboard overview local", false },
+	{ "objects", "dashboard objects", NULL, false },
+	{ "history/", "dashboard history", NULL, false },
 	{ "explain/", "explain", NULL, false },
-	{ "bundles", "board bundles", NULL, false },
-	{ "bundles/", "board files", NULL, true },
+	{ "bundles", "dashboard bundles", NULL, false },
+	{ "bundles/", "dashboard files", NULL, true },
 	{ "cluster", "cluster status", NULL, false },
-	{ "agents", "board agents", NULL, false },
+	{ "agents", "dashboard agents", NULL, false },
 };
 
 struct api_call { /* an API request in progress */
@@ -138,21 +137,19 @@ call_finish(struct api_call *view)
 
 #define EXPLANATION(FIELD) \
 	FIELD(now, ANY, OPTIONAL, "evaluation for the current moment") \
-	FIELD##_AS(explanation, "why", ANY, OPTIONAL, \
-	    "a circuit's explanation lines, or a " \
-	    "target's rules")
+	FIELD(explanation, ANY, OPTIONAL, "a circuit's explanation lines, or a target's rules")
 WIRE_STRUCT(explanation, EXPLANATION)
 
 /* Redacts an explanation for a client that may not read policies. */
 static struct value
 redact_policies(struct arena *arena, struct value result)
 {
-	static const char *const parts[] = { "object", "hook", "own", "missing",
-		"now_why_not", "newest", "decision" };
+	static const char *const parts[] = { "object", "hook", "local_breakers", "missing",
+		"now_error", "newest", "decision" };
 	static const char *const now_parts[] = { "time", "observed", "ready",
 		"requested", "size",
 		"proposed", "desired", "failure", "text", "trace", "state", "thresholds",
-		"why" };
+		"explanation" };
 	struct value ret = wire_select_fields(arena, result, parts,
 	    ARRAY_LEN(parts));
 	struct explanation parsed, now;
@@ -163,7 +160,7 @@ redact_policies(struct arena *arena, struct value result)
 		ret = value_object_with(arena, ret, value_string_c("now"),
 		    wire_select_fields(arena, parsed.now, now_parts,
 			ARRAY_LEN(now_parts) - (now.explanation.tag != VALUE_ARRAY)));
-	return value_object_with(arena, ret, value_string_c("rules_why_not"),
+	return value_object_with(arena, ret, value_string_c("rules_error"),
 	    value_string_c("viewing rules requires a role, or "
 	    "anonymous-data-api: true for local clients"));
 }
@@ -186,8 +183,7 @@ on_response(struct request *request, enum err code, const char *text,
 			result = redact_policies(request->arena, result);
 		if (!value_defined(result))
 			result = value_object_from(NULL, 0);
-		output_to_json(strcmp(view->command, "board bundles") == 0 ?
-		    "regions" : "", result, JSON_COMPACT, &view->response.body);
+		value_to_json(result, JSON_COMPACT, &view->response.body);
 		buf_add_byte(&view->response.body, '\n');
 	} else if (path != NULL && path->fallback != NULL &&
 	    view->command != path->fallback && code != ERR_DENIED) {
@@ -344,13 +340,13 @@ roles_value(struct dashboard *dashboard, struct arena *arena,
 		    viewer->authenticated ? ROW_ADMIN : ROW_VIEWER));
 	for (size_t i = 0; i < access->grants.n; i++) {
 		const struct row_grant *grant = &access->grants.items[i];
-		struct str scope = grant->space.len == 0 ? grant->region :
+		struct str scope = grant->namespace.len == 0 ? grant->region :
 		    str_from_c(arena_printf(arena, STR_FMT "/" STR_FMT,
-		    STR_ARG(grant->region), STR_ARG(grant->space)));
+		    STR_ARG(grant->region), STR_ARG(grant->namespace)));
 
 		roles = value_object_with(arena, roles, value_string(scope),
 		    row_enum_value(ROW_ENUM_role,
-		    state_access_role(access, grant->region, grant->space)));
+		    state_access_role(access, grant->region, grant->namespace)));
 	}
 	return roles;
 }
@@ -377,10 +373,10 @@ serve_whoami(struct dashboard *dashboard, const struct viewer *viewer,
 {
 	struct arena *arena = arena_new();
 
-	output_to_json("", wire_object(arena, (struct wire_field[]){
+	value_to_json(wire_object(arena, (struct wire_field[]){
 	    { "name", viewer->authenticated ? value_string_c(viewer->principal.name) :
 		VALUE_UNDEF },
-	    { "acts", value_bool(viewer->authenticated) },
+	    { "can_write", value_bool(viewer->authenticated) },
 	    { "oidc", dashboard->rt->oidc == NULL ? VALUE_UNDEF : value_bool(true) },
 	    { "roles", roles_value(dashboard, arena, viewer) },
 	    { "links", links_value(&dashboard->rt->config->dashboard_links, arena) },

@@ -5,26 +5,27 @@
  * an error is {"error": TEXT}.
  *
  *   GET overview
- *     {time, health, leader, members, away, revision, agents, reporting, healthy_since,
- *      alerts: [{type, severity, status, key, agent, since, until, title, text, remedy,
- *      cmd}], more,
- *      annotations: [{t, kind, key, region, user, text, short}],
+ *     {time, health, leader, members, members_down, revision, agents, reporting, healthy_since,
+ *      alerts: [{type, severity, status, key, agent, since, until, summary, cause, remedy,
+ *      command}], problems_omitted,
+ *      annotations: [{time, kind, key, region, user, note, label}],
  *      groups: [{name, targets, circuits, alerts}]}
- *     Severity 0 is critical, 1 is a warning and 2 is intentional. `more` counts
- *     the omitted alerts. An annotation's kind is bundle, data or operator.
+ *     Severity 0 is critical, 1 is a warning and 2 is intentional.
+ *     An annotation's kind is bundle, data or operator.
  *   GET objects?group=&filter=&after=&limit=
- *     {from, to, step, next, objects: [{key, circuit, alerts, desired, observed, max,
+ *     {from, to, step, next, objects: [{key, circuit, alert, desired, observed, max,
  *      override: {user, note, until}, guard, state, reason,
  *      decided: [t, before, after], steps, current, signals: {error_rate}}]}
  *     Returns at most 100 objects, those with alerts first. Pass `next` as
  *     `after` to get the next page. `decided` may have only t.
  *   GET history/KEY?from=&to=&points=
- *     {from, to, step, known, measured, truncated, steps, signals: {NAME: [number or null]},
+ *     {from, to, step, known_since, measured_until, truncated, steps,
+ *      signals: {NAME: [number or null]},
  *      current: {NAME: number}, thresholds: {NAME: number}, forecast, limits: {min, max}}
  *     A step is [s, proposed, desired, observed, guard], or [s, state] for a
- *     circuit, and starts s seconds after `from`. None is known before `known`.
+ *     circuit, and starts s seconds after `from`. None is known before `known_since`.
  *     Point i is the maximum of the `step` seconds from `from` + i * `step`. `current`
- *     has the 10 seconds before `measured`, if they are recent. An unknown count or
+ *     has the 10 seconds before `measured_until`, if they are recent. An unknown count or
  *     state is null.
  *   GET explain/KEY?at=
  *     The output of `regent explain --json`, with times in nanoseconds.
@@ -41,8 +42,8 @@
  *   GET whoami
  *     {name, can_write, oidc, roles: {REGION or REGION/NAMESPACE: role}, links: [{name, url}]}
  *   GET events
- *     Server-sent events: `now` (the overview, first and whenever it changes),
- *     `decision` {key, t, before, after, reason} and `audit` (an annotation).
+ *     Server-sent events: `overview` (the overview, first and whenever it changes),
+ *     `decision` {key, time, before, after, reason} and `audit` (an annotation).
  *     Event IDs are revisions. A keepalive comment is sent every 10 seconds.
  *   POST actions/force     {key, state: open or closed, for_s, note}
  *   POST actions/hold      {key, replicas, for_s, note}

@@ -3,7 +3,6 @@
  *
  * Clients with the same permissions form one audience and share one poll
  * (fan-out). */
-#include "api/deprecated_keys.h"
 #include "controller/dashboard/routes.h"
 
 enum {
@@ -100,7 +99,7 @@ send_event(struct audience *audience, const char *name, uint64_t revision,
 	struct buf event = { 0 };
 
 	event_begin(&event, name, revision);
-	output_to_json("", data, JSON_COMPACT, &event);
+	value_to_json(data, JSON_COMPACT, &event);
 	buf_add_c(&event, "\n\n");
 	broadcast(audience, TO_EXISTING, &event);
 	buf_fini(&event);
@@ -116,7 +115,7 @@ decision_value(struct arena *arena, const struct row_decision *row)
 	row_breaker_state_read(row->circuit, &breaker);
 	return wire_object(arena, (struct wire_field[]){
 	    { "key", value_string(row->key) },
-	    { "t", value_int(row->time / NS_PER_S) },
+	    { "time", value_int(row->time / NS_PER_S) },
 	    { "before", row->before },
 	    { "after", row->desired != UINT64_MAX ?
 		wire_u64(arena, row->desired) :
@@ -197,8 +196,8 @@ send_overview(struct audience *audience, struct arena *arena, struct value resul
 	audience->overview = text;
 	if (changed || has_new(audience)) {
 		overview_read(result, &now);
-		event_begin(&event, "now", now.revision);
-		output_to_json("", result, JSON_COMPACT, &event);
+		event_begin(&event, "overview", now.revision);
+		value_to_json(result, JSON_COMPACT, &event);
 		buf_add_c(&event, "\n\n");
 		broadcast(audience, changed ? TO_NEW | TO_EXISTING : TO_NEW,
 		    &event);
@@ -224,7 +223,7 @@ on_overview(struct request *request, enum err code, const char *text,
     struct value result, uint64_t revision, bool more)
 {
 	struct audience *audience = request->owner;
-	bool is_fallback = strcmp(request->command->name, "board alone") == 0;
+	bool is_fallback = strcmp(request->command->name, "dashboard overview local") == 0;
 
 	UNUSED(text);
 	UNUSED(revision);
@@ -241,7 +240,7 @@ on_overview(struct request *request, enum err code, const char *text,
 	audience->pending = true;
 	viewer_start_request(viewer_new_request(audience->dashboard,
 				 &audience->viewer, on_overview, audience),
-	    "board alone", value_object_from(NULL, 0));
+	    "dashboard overview local", value_object_from(NULL, 0));
 }
 
 /* Polling */
@@ -309,8 +308,8 @@ on_timer(void *data)
 			    cluster_leader(replica_cluster(dashboard
 							       ->replica)) ==
 				    0 ?
-				"board alone" :
-				"board now",
+				"dashboard overview local" :
+				"dashboard overview",
 			    value_object_from(NULL, 0));
 			link = &audience->next;
 		} else {

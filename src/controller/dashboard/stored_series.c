@@ -4,7 +4,6 @@
  *
  * The status cache begins when a member becomes leader. The time before that is
  * restored into it once per object, when the object is first viewed. */
-#include "base/deprecated.h"
 #include "controller/dashboard/internal.h"
 #include "controller/evaluator/checkpoint.h"
 #include "controller/replica/history_writer.h"
@@ -62,8 +61,7 @@ limiting_guard(struct arena *arena, struct value trace)
 
 		if (end <= 0 || str_starts_with(line, STR("final ")))
 			continue;
-		line = deprecated_resolve(DEPRECATED_GUARD, str_from(line.p, (size_t)end));
-		return arena_strndup(arena, line.p, line.len);
+		return arena_strndup(arena, line.p, (size_t)end);
 	}
 	return "";
 }
@@ -248,7 +246,7 @@ static void
 read_checkpoints(struct stored_job *job, struct arena *scratch)
 {
 	struct history_reader *reader = history_read(job->history, &(struct history_query){
-	    .kinds = 1u << HISTORY_MINUTE | 1u << HISTORY_GAP,
+	    .kinds = 1u << HISTORY_CHECKPOINT | 1u << HISTORY_GAP,
 	    .from_ns = (job->metrics_from_s - CHECKPOINT_FULL_INTERVAL_S) * NS_PER_S,
 	    .to_ns = job->metrics_to_s * NS_PER_S });
 	struct history_record record;
@@ -260,7 +258,7 @@ read_checkpoints(struct stored_job *job, struct arena *scratch)
 		int64_t tick_s;
 
 		arena_reset(scratch);
-		if (record.kind == HISTORY_MINUTE && value_from_msgpack(scratch, record.body,
+		if (record.kind == HISTORY_CHECKPOINT && value_from_msgpack(scratch, record.body,
 		    &msgpack_limits_default, &body, NULL) == OK)
 			row_checkpoint_read(body, &row);
 		tick_s = row.tick / NS_PER_S;

@@ -144,7 +144,7 @@ override_value(struct arena *arena, const struct row_override *override)
 {
 	return !override->known ? VALUE_UNDEF : wire_object(arena,
 	    (struct wire_field[]){
-	    { "by", row_text(override->user) },
+	    { "user", row_text(override->user) },
 	    { "note", row_text(override->note) },
 	    { "until", time_value(override->until == INT64_MAX ? 0 :
 		override->until / NS_PER_S) },
@@ -169,7 +169,7 @@ object_value(struct response_ctx *ctx, const struct status_object *object,
 	    (struct wire_field[]){
 		{ "key", value_string_c(arena_strdup(arena, object->key)) },
 		{ "circuit", value_bool(is_circuit) },
-		{ "needs",
+		{ "alert",
 		    value_string_c(
 			object->alert) },
 		{ "desired",
@@ -183,7 +183,7 @@ object_value(struct response_ctx *ctx, const struct status_object *object,
 		    !target.known || target.spec.max == UINT32_MAX ?
 			VALUE_UNDEF :
 			wire_u64(arena, target.spec.max) },
-		{ "held",
+		{ "override",
 		    override_value(arena, stop->known ? stop :
 			is_circuit ? &circuit.override : &target.override) },
 		{ "guard", row_text(str_from_c(step->guard)) },
@@ -325,8 +325,8 @@ build_series(struct response_ctx *ctx, struct value *ret, struct diag *diag)
 	    { "from", value_int(span.from_s) },
 	    { "to", value_int(span.to_s) },
 	    { "step", value_int(span.step_s) },
-	    { "known", value_int(all.steps.items[0].tick_s) },
-	    { "measured", value_int(object->measured_s - object->measured_s % CHART_FINE_S) },
+	    { "known_since", value_int(all.steps.items[0].tick_s) },
+	    { "measured_until", value_int(object->measured_s - object->measured_s % CHART_FINE_S) },
 	    { "truncated", object->truncated ? value_bool(true) : VALUE_UNDEF },
 	    { "steps", status_object_steps(&all, &span, arena) },
 	    { "signals", chart_series_read(&object->metrics, &span, NULL, arena) },
@@ -379,9 +379,9 @@ run_series(struct request *request)
 }
 
 const struct rpc_command timeseries_commands[] = {
-	{ "board objects", ROW_VIEWER, SCOPE_ANY_REGION, ROUTE_LEADER,
+	{ "dashboard objects", ROW_VIEWER, SCOPE_ANY_REGION, ROUTE_LEADER,
 	    run_objects, objects_args_specs },
-	{ "board history", ROW_VIEWER, SCOPE_KEY, ROUTE_LEADER,
+	{ "dashboard history", ROW_VIEWER, SCOPE_KEY, ROUTE_LEADER,
 	    run_series, series_args_specs },
 	{ NULL },
 };

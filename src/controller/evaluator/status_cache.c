@@ -257,7 +257,7 @@ set_measured(struct status_object *object, int64_t tick_s)
 static void
 forecast_add(struct status_object *object, int64_t from_s, int64_t to_s, struct value forecast)
 {
-	static const char *const names[] = { "load", "expected", "provide" };
+	static const char *const names[] = { "load", "expected", "provisioned" };
 	bool cpu = value_eq(value_get(forecast, value_string_c("signal")),
 	    value_string_c("cpu"));
 
@@ -458,7 +458,7 @@ status_cache_list_groups(struct status_cache *cache, struct arena *arena)
 					group->name)) },
 				{ "targets", value_int(group->targets) },
 				{ "circuits", value_int(group->circuits) },
-				{ "needs", value_int(group->alerts) },
+				{ "alerts", value_int(group->alerts) },
 				{ NULL, VALUE_UNDEF } });
 	}
 	return value_array(rows, n);

@@ -123,7 +123,7 @@ size_t status_cache_list_page(struct status_cache *cache,
  * circuit its state. */
 struct value status_object_steps(const struct status_object *object,
     const struct chart_span *span, struct arena *arena);
-/* Returns {signal, load, expected, provide}, the last three with the maximum per
+/* Returns {signal, load, expected, provisioned}, the last three with the maximum per
  * point or null. Returns undefined if the object had no forecast. */
 struct value status_object_forecast(const struct status_object *object,
     const struct chart_span *span, struct arena *arena);

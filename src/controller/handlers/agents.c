@@ -23,7 +23,7 @@ agent_view(struct request *request, struct value row)
 		row = value_object_with(request->arena, row,
 		    value_string_c("leases"), wire_u64(request->arena, leases));
 	return !value_defined(liveness) ? row : value_object_with(request->arena,
-	    row, value_string_c("heard"), liveness);
+	    row, value_string_c("liveness"), liveness);
 }
 
 static void

@@ -390,7 +390,7 @@ now_value(struct explain *explain, const struct pipeline_tick *tick,
 	    { "queried_at", value_int(explain->queried_ns) },
 	    { "trace", now_trace(result, arena) },
 	    { "input", result->input },
-	    { "why", explanation },
+	    { "explanation", explanation },
 	    { NULL, VALUE_UNDEF } });
 }
 
@@ -575,7 +575,7 @@ explain_done(void *data)
 			    actuation_status_get(get_handlers(explain->request)
 						     ->registry,
 				explain->request->arena, explain->ref.key) },
-		    { "own",
+		    { "local_breakers",
 			explain->kind == ROW_TARGET ?
 			    VALUE_UNDEF :
 			    local_breakers_get(get_handlers(explain->request)
@@ -583,7 +583,7 @@ explain_done(void *data)
 				explain->request->arena, explain->ref.key) },
 		    { "missing", wire_text_c(explain->missing) },
 		    { "now", explain->now },
-		    { "now_why_not",
+		    { "now_error",
 			explain->now_error[0] == '\0' ?
 			    VALUE_UNDEF :
 			    value_string_c(explain->now_error) },
@@ -591,9 +591,9 @@ explain_done(void *data)
 		    { "last_change", last_change(explain) },
 		    { "newest", explain->newest },
 		    { "decision", explain->decision.raw },
-		    { "rules", explain->rules }, { "why", explain->reasons },
-		    { "rules_why_not", row_text(str_from_c(explain->rules_error)) },
-		    { "other_data",
+		    { "rules", explain->rules }, { "explanation", explain->reasons },
+		    { "rules_error", row_text(str_from_c(explain->rules_error)) },
+		    { "data_changed",
 			explain->other_data ? value_bool(true) : VALUE_UNDEF },
 		    { NULL, VALUE_UNDEF } }),
 	    0);

@@ -21,7 +21,7 @@ read_page(struct request *request, enum state_table table,
 {
 	struct state_list_query query = {
 		.region = request->routing.region,
-		.space = request->routing.space,
+		.space = request->routing.namespace,
 		.after = get_list_args(request).after,
 		.cursor = request->routing.cursor,
 		.limit = request_limit(request,
@@ -96,7 +96,7 @@ show_key(struct request *request, enum state_table table, row_view_fn *convert)
 static struct value
 command_args(struct request *request)
 {
-	return value_object_without(request->arena, request->args, value_string_c("new_region"));
+	return value_object_without(request->arena, request->args, value_string_c("create_region"));
 }
 
 void

@@ -22,17 +22,14 @@ enum {
 	FIELD(end, I64, OPTIONAL, "end, in Unix seconds") \
 	FIELD(period_s, U64, OPTIONAL, "length of a report, which ends now") \
 	FIELD(newest, BOOL, OPTIONAL, "newest first") \
-	FIELD##_AS(with_inputs, "whole", BOOL, OPTIONAL, \
-	    "include the recorded inputs") \
-	FIELD##_AS(prefer_recorded, "taped", BOOL, OPTIONAL, \
-	    "prefer a member with recordings") \
-	FIELD##_AS(checkpoints, "minutes", BOOL, OPTIONAL, "include checkpoints") \
+	FIELD(with_inputs, BOOL, OPTIONAL, "include the recorded inputs") \
+	FIELD(prefer_recorded, BOOL, OPTIONAL, "prefer a member with recordings") \
+	FIELD(checkpoints, BOOL, OPTIONAL, "include checkpoints") \
 	FIELD(digest, STR, OPTIONAL, "SHA-256 of the blob") \
 	FIELD(version, U64, OPTIONAL, "bundle version") \
 	FIELD(offset, U64, OPTIONAL, "in bytes") \
 	FIELD(width, U64, OPTIONAL, "block width: 10 or 60 seconds") \
-	FIELD##_AS(missing_only, "lacks", BOOL, OPTIONAL, \
-	    "only report the missing seconds")
+	FIELD(missing_only, BOOL, OPTIONAL, "only report the missing seconds")
 RPC_ARGS(history_args, HISTORY_ARGS)
 
 struct history_job {
@@ -140,13 +137,13 @@ record_value(struct history_job *job, const struct history_record *record)
 	    record->key : state_path_scope(record->key).region))
 		return VALUE_UNDEF;
 	if (record->kind != HISTORY_DECISION &&
-	    (record->kind != HISTORY_MINUTE || !job->args.checkpoints))
+	    (record->kind != HISTORY_CHECKPOINT || !job->args.checkpoints))
 		return VALUE_UNDEF;
 	job->e = value_from_msgpack(arena, record->body,
 	    &msgpack_limits_default, &body, &job->diag);
 	if (job->e != OK)
 		return VALUE_UNDEF;
-	if (record->kind == HISTORY_MINUTE)
+	if (record->kind == HISTORY_CHECKPOINT)
 		return ROW_WRITE(arena, history_entry, .checkpoint = body);
 	row_history_entry_read(body, &entry);
 	if (job->args.prefer_recorded && !value_defined(entry.recorded_inputs) &&
@@ -477,7 +474,8 @@ report_includes(void *data, struct str key)
 	const struct request_routing *filter = &request->routing;
 
 	return (filter->target.len == 0 || str_eq(key, filter->target)) &&
-	    (filter->space.len == 0 || str_eq(state_path_scope(key).space, filter->space)) &&
+	    (filter->namespace.len == 0 ||
+	    str_eq(state_path_scope(key).space, filter->namespace)) &&
 	    state_access_can_read(request->access, key);
 }
 

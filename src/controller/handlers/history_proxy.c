@@ -91,7 +91,7 @@ history_proxy_search(struct request *request, int64_t missing_s, net_fn *local,
 	    !request->routing.stale &&
 	    request_encode(request,
 		value_object_with(request->arena, request->args,
-		    value_string_c("lacks"), value_bool(true)),
+		    value_string_c("missing_only"), value_bool(true)),
 		&encoded, NULL) == OK) {
 		cluster_status(replica_cluster(request->replica), &status);
 		for (size_t i = 1; i < status.n_members; i++)

@@ -58,8 +58,7 @@ RPC_ARGS(list_args, LIST_ARGS)
 	FIELD(spec, MAP, OPTIONAL, "specification of the object") \
 	FIELD(approve, STR, OPTIONAL, "reason to apply a spec that would be held") \
 	FIELD(url, STR, OPTIONAL, "source URL") \
-	FIELD##_AS(create_region, "new_region", BOOL, OPTIONAL, \
-	    "allow an unknown region")
+	FIELD(create_region, BOOL, OPTIONAL, "allow an unknown region")
 RPC_ARGS(create_args, CREATE_ARGS)
 
 /* Converts a stored row to the form that clients see, in the request's arena. */

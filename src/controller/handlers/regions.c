@@ -31,7 +31,7 @@ run_region_list(struct request *request)
 		    { "revision", wire_u64(arena, revision) },
 		    { "staging", value_string_c(rules.tag == VALUE_OBJECT ? "on" :
 			value_defined(rules) ? "off" : "bundle") },
-		    { "release", rules.tag == VALUE_OBJECT ? rules : VALUE_UNDEF },
+		    { "rules", rules.tag == VALUE_OBJECT ? rules : VALUE_UNDEF },
 		    { NULL, VALUE_UNDEF } });
 	}
 	state_view_close(view);

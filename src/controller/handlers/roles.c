@@ -21,7 +21,7 @@ change_role(struct request *request, void (*propose)(struct request *request))
 	struct args_common args;
 
 	args_common_read(request->args, &args);
-	if (args.space.p != NULL || state_principal_is_oidc(args.user))
+	if (args.namespace.p != NULL || state_principal_is_oidc(args.principal))
 		require_member_format(request, STATE_ENTRY_SECURITY, propose);
 	else
 		propose(request);

@@ -69,7 +69,6 @@ member_status(struct request *request, const char *hash_key)
 		{ "applied", wire_u64(arena, state.index) },
 		{ "revision", wire_u64(arena, state.revision) },
 		{ "timeline", wire_u64(arena, state.timeline) },
-		{ "generation", wire_u64(arena, state.timeline) },
 		{ hash_key, value_string_c(arena_strdup(arena, state.hash)) },
 		{ "bytes", global ? wire_u64(arena, state.bytes) : VALUE_UNDEF },
 		{ "signals", !global ? VALUE_UNDEF :
@@ -113,7 +112,7 @@ static struct value
 overrides_value(struct request *request, struct value rows)
 {
 	static const char *const fields[] = { "key", "desired", "state",
-		"machine", "pin", "mode", "forced" };
+		"computed_state", "override", "mode" };
 	struct arena *arena = request->arena;
 	struct value *items = arena_array(arena, rows.len, sizeof(*items));
 	size_t n = 0;
@@ -217,13 +216,13 @@ run_status(struct request *request)
 			    value_string_c("changes_held"), changes);
 		if (failed.len != 0)
 			status = value_object_with(request->arena, status,
-			    value_string_c("pulls_failed"), failed);
+			    value_string_c("failing_sources"), failed);
 		status = value_object_with(request->arena, status,
-		    value_string_c("held"),
+		    value_string_c("overrides"),
 		    overrides_value(request, overrides.rows));
 		if (overrides.next.len != 0)
 			status = value_object_with(request->arena, status,
-			    value_string_c("held_more"), value_bool(true));
+			    value_string_c("overrides_truncated"), value_bool(true));
 	}
 	respond_with(request, e, status, &diag);
 }
@@ -295,14 +294,14 @@ respond_cluster_status(struct survey *survey)
 		    { "certificate_until", report.certificate_until },
 		    { "node", report.node },
 		    { "contact_ms", value_int(m->contact_ms) },
-		    { "part", non_voter_role(m) },
-		    { "behind", m->suffrage == CLUSTER_VOTER ||
+		    { "membership", non_voter_role(m) },
+		    { "lag", m->suffrage == CLUSTER_VOTER ||
 			m->last_index >= survey->cluster.last_index ?
 			VALUE_UNDEF : wire_u64(arena,
 			survey->cluster.last_index - m->last_index) },
 		    { "refused", row_text(str_from_c(m->refused)) },
-		    { "rejoins", m->rejoining ? value_bool(true) : VALUE_UNDEF },
-		    { "differs", m->differs_at == 0 ? VALUE_UNDEF :
+		    { "rejoining", m->rejoining ? value_bool(true) : VALUE_UNDEF },
+		    { "mismatch_index", m->differs_at == 0 ? VALUE_UNDEF :
 			wire_u64(arena, m->differs_at) },
 		    { "clock_ms", m->clock_ms == 0 ? VALUE_UNDEF :
 			value_int(m->clock_ms) },

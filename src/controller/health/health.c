@@ -525,12 +525,13 @@ health_summary(const struct health *health, const struct health_report *report,
 	cluster_status(cluster, &status);
 	return wire_object(arena, (struct wire_field[]){
 	    { "health", value_string_c(report->status) },
-	    { "well_since", report->healthy_since_s == 0 ? VALUE_UNDEF :
+	    { "healthy_since", report->healthy_since_s == 0 ? VALUE_UNDEF :
 		value_int(report->healthy_since_s) },
-	    { "more", report->omitted == 0 ? VALUE_UNDEF : wire_u64(arena, report->omitted) },
+	    { "problems_omitted", report->omitted == 0 ? VALUE_UNDEF :
+		wire_u64(arena, report->omitted) },
 	    { "leader", wire_u64(arena, cluster_leader(cluster)) },
 	    { "members", wire_u64(arena, status.n_members) },
-	    { "away", wire_u64(arena, count_unreachable_members(&status)) },
+	    { "members_down", wire_u64(arena, count_unreachable_members(&status)) },
 	    { "agents", wire_u64(arena, known) },
 	    { "reporting", wire_u64(arena, reporting) },
 	    { NULL, VALUE_UNDEF } });
@@ -553,7 +554,7 @@ run_health(struct request *request)
 
 static const struct rpc_command health_commands[] = {
 	{ "health", ROW_VIEWER, SCOPE_ANY_REGION, ROUTE_LEADER, run_health, NULL },
-	{ "health alone", ROW_VIEWER, SCOPE_ANY_REGION, ROUTE_LOCAL, run_health, NULL },
+	{ "health local", ROW_VIEWER, SCOPE_ANY_REGION, ROUTE_LOCAL, run_health, NULL },
 	{ NULL },
 };
 

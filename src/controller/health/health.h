@@ -3,7 +3,7 @@
  *
  * A scan runs every check over what the lower components know. It is repeated
  * every second, and for each reader if it is cheap. Only the leader has tick results,
- * so the command "health" is forwarded to it; "health alone" is the fallback for
+ * so the command "health" is forwarded to it; "health local" is the fallback for
  * a member without a leader. Call all functions on the event loop thread. */
 #pragma once
 

@@ -14,7 +14,7 @@ static const char format_words[] =
 	FIELD(format, STR, OPTIONAL, "name of a format; inferred if absent") \
 	FIELD(on, LIST, OPTIONAL, "names of categories; absent for all") \
 	FIELD(note, STR, OPTIONAL, "note from the user") \
-	FIELD(new_region, BOOL, OPTIONAL, "allow an unknown region")
+	FIELD(create_region, BOOL, OPTIONAL, "allow an unknown region")
 RPC_ARGS(notify_args, NOTIFY_ARGS)
 
 static struct webhook
@@ -131,7 +131,7 @@ static struct value
 redacted_row(struct value value, struct arena *arena)
 {
 	static const char *const names[] = { "region", "name", "format", "on", "delivery",
-		"revision", "by", "time", "note" };
+		"revision", "user", "time", "note" };
 	struct receiver_row row;
 	struct str origin;
 

@@ -87,7 +87,7 @@ add_checkpoint(struct history_writer *writer, struct arena *arena, struct value 
 
 	row_checkpoint_read(row, &checkpoint);
 	value_to_msgpack(row, &body);
-	record->kind = HISTORY_MINUTE;
+	record->kind = HISTORY_CHECKPOINT;
 	record->key = str_from_c(arena_printf(arena, STR_FMT "/*",
 	    STR_ARG(checkpoint.region)));
 	record->blobs[1] = checkpoint.external;

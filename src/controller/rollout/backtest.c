@@ -37,7 +37,7 @@ struct backtest_job {
 	struct backtest_options options;
 	struct history_reader *history; /* NULL if history is disabled */
 	const struct block_store *blocks;
-	struct row_rollout result; /* only `compared`, `verdict` and `reason` */
+	struct row_rollout result; /* only `comparison`, `verdict` and `reason` */
 };
 
 struct backtester {
@@ -264,7 +264,7 @@ read_region(struct backtest_job *job, struct backtester *backtester,
 		job->history = history_read(
 		    history_writer_store(replica_history(backtester->replica)),
 		    &(struct history_query){ .region = job->region,
-			.kinds = 1u << HISTORY_DECISION | 1u << HISTORY_MINUTE,
+			.kinds = 1u << HISTORY_DECISION | 1u << HISTORY_CHECKPOINT,
 			.from_ns = (job->options.from_s -
 				       BACKTEST_WARMUP_S) *
 			    NS_PER_S });

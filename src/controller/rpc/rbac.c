@@ -292,7 +292,7 @@ rbac_authorize(struct request *request, struct diag *diag)
 	case SCOPE_REGION:
 		return require_all_of(request, args->region, STR(""), diag);
 	case SCOPE_NAMESPACE:
-		return require_all_of(request, args->region, args->space, diag);
+		return require_all_of(request, args->region, args->namespace, diag);
 	case SCOPE_KEY:
 		return require_object(request, args->key, diag);
 	case SCOPE_LIST:
@@ -314,7 +314,7 @@ rbac_may_create_region(const struct request *request, struct str region)
 		const struct row_grant *grant = &access->grants.items[i];
 
 		if (grant->role >= request->command->role && (str_eq(grant->region, region) ||
-		    (str_eq_c(grant->region, "*") && grant->space.len == 0)))
+		    (str_eq_c(grant->region, "*") && grant->namespace.len == 0)))
 			return true;
 	}
 	return access == NULL;

@@ -85,7 +85,7 @@ struct rpc_command {
 	FIELD(key, STR, OPTIONAL, "key of the object") \
 	FIELD(target, STR, OPTIONAL, "key of the object whose decisions are read") \
 	FIELD(region, STR, OPTIONAL, "region name, or *") \
-	FIELD##_AS(space, "namespace", STR, OPTIONAL, "namespace of a role") \
+	FIELD(namespace, STR, OPTIONAL, "namespace of a role") \
 	FIELD(stale, BOOL, OPTIONAL, "allow a stale local read") \
 	FIELD(cursor, STR, OPTIONAL, "`next` of the previous page") \
 	FIELD(limit, U64, NO_DEFAULT, "maximum number of rows")

@@ -86,7 +86,7 @@ typo_check_region(struct request *request, struct str region,
 	struct value all;
 	enum err e;
 
-	if ((may_create && wire_bool_or(request->args, "new_region", false)) ||
+	if ((may_create && wire_bool_or(request->args, "create_region", false)) ||
 	    region.len == 0 || str_eq_c(region, "*"))
 		return OK;
 	e = replica_open_view(request->replica, &view, diag);

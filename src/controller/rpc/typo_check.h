@@ -5,7 +5,7 @@
 #include "controller/rpc/rpc.h"
 
 /* Returns ERR_REFUSED if `region` is unknown while other regions are in use,
- * unless the request has the `new_region` argument. */
+ * unless the request has the `create_region` argument. */
 MUST_CHECK enum err typo_check_region(struct request *request,
     struct str region, struct diag *diag);
 

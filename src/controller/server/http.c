@@ -87,7 +87,7 @@ serve_health(void *owner, const struct http_request *request,
 	    (unsigned long long)replica_revision(server->replica),
 	    (long long)cluster_staleness_ms(replica_cluster(server->replica)));
 	if (!healthy)
-		buf_printf(&response->body, ",\"why\":\"%s\"", reason);
+		buf_printf(&response->body, ",\"reason\":\"%s\"", reason);
 	buf_add_c(&response->body, "}\n");
 }
 

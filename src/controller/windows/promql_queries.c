@@ -672,7 +672,7 @@ result_value(const struct binding *binding, const struct query *query, struct ar
 	if (query->diagnosis == NULL || query->diagnosis->finding == NULL)
 		return VALUE_NIL;
 	return wire_object(arena, (struct wire_field[]){
-	    { "why", value_string_c(query->diagnosis->finding) }, { NULL, VALUE_UNDEF } });
+	    { "reason", value_string_c(query->diagnosis->finding) }, { NULL, VALUE_UNDEF } });
 }
 
 /* Returns {name: result} for the bindings [from, to) of one target. */

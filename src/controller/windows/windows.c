@@ -186,6 +186,6 @@ windows_status(const struct windows *windows, struct arena *arena)
 	return wire_object(arena, (struct wire_field[]){
 	    { "agents", wire_u64(arena, counts->agents) },
 	    { "keys", wire_u64(arena, counts->keys) },
-	    { "known_s", wire_u64(arena, counts->known_s) },
+	    { "window_coverage_s", wire_u64(arena, counts->known_s) },
 	    { NULL, VALUE_UNDEF } });
 }

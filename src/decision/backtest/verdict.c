@@ -6,8 +6,9 @@
 static struct value
 pair_value(struct arena *arena, double baseline, double candidate)
 {
-	return wire_object(arena, (struct wire_field[]){ { "now", metric_round(arena, baseline) },
-	    { "then", metric_round(arena, candidate) }, { NULL, VALUE_UNDEF } });
+	return wire_object(arena, (struct wire_field[]){
+	    { "current", metric_round(arena, baseline) },
+	    { "candidate", metric_round(arena, candidate) }, { NULL, VALUE_UNDEF } });
 }
 
 static const char *

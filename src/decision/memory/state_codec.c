@@ -1,9 +1,8 @@
-/* Encodes and decodes the persisted state of guards and breakers. Keys are
- * short and zeros are omitted, because the state is written with every
- * decision. Decoding is defensive: a damaged field reads as zero. */
+/* Encodes and decodes the persisted state of guards and breakers. Zeros are
+ * omitted, because the state is written with every decision. Decoding is
+ * defensive: a damaged field reads as zero. */
 #include <assert.h>
 
-#include "base/deprecated.h"
 #include "decision/internal.h"
 #include "regent/version.h"
 
@@ -267,23 +266,26 @@ scale_memory_value(struct arena *arena, const struct scale_memory *m)
 	struct builder builder = { .arena = arena };
 
 	/* Keys are added in sorted order, which makes the final sort cheap. */
+	add_u64(&builder, "abandoned", m->n_abandoned);
 	add_u64(&builder, "activation", m->activation);
-	add_u64(&builder, "blind", (uint64_t)m->no_evidence_ns);
 	if (m->cause[0] != '\0')
 		add(&builder, "cause",
 		    value_string_c(arena_strdup(arena, m->cause)));
 	add_compared(&builder, m);
 	add_delay(&builder, &m->delay);
+	if (m->direction != 0)
+		add(&builder, "direction", value_int(m->direction));
 	add_events(&builder, "downs", m->downs, m->n_downs);
 	add_u64(&builder, "dropped", (uint64_t)m->dropped_ns);
 	add_u64(&builder, "floor", m->floor);
 	add_u64(&builder, "format", REGENT_FORMAT_MEMORY);
-	add_u64(&builder, "given_up", m->n_abandoned);
 	add_history(&builder, m);
+	add_u64(&builder, "idle", (uint64_t)m->idle_ns);
 	if (m->has_last)
 		add(&builder, "last", value_int(m->last));
 	add_u64(&builder, "last_ready", m->last_ready);
 	add_u64(&builder, "measured", m->measured);
+	add_u64(&builder, "no_evidence", (uint64_t)m->no_evidence_ns);
 	add_u64(&builder, "progress", m->progress);
 	add_u64(&builder, "progress_at", (uint64_t)m->progress_ns);
 	add_events(&builder, "readied", m->readied, m->n_readied);
@@ -293,11 +295,8 @@ scale_memory_value(struct arena *arena, const struct scale_memory *m)
 	add_slots(&builder, m);
 	add_u64(&builder, "start", (uint64_t)m->start_ns);
 	add_trial(&builder, &m->trial);
-	if (m->direction != 0)
-		add(&builder, "direction", value_int(m->direction));
 	add_events(&builder, "ups", m->ups, m->n_ups);
 	add_u64(&builder, "woken", (uint64_t)m->woken_ns);
-	add_u64(&builder, "zero", (uint64_t)m->idle_ns);
 	return builder_finish(&builder);
 }
 
@@ -361,21 +360,16 @@ scale_memory_read(struct value map, struct scale_memory *ret, struct diag *diag)
 	ret->last_ready = (uint32_t)get_int(map, "last_ready", SCALE_REPLICAS_MAX);
 	ret->n_readied = events_read(get_list(map, "readied"), ret->readied);
 	trial_read(get_list(map, "trial"), &ret->trial);
-	ret->n_abandoned = (uint32_t)get_int(map, "given_up", UINT32_MAX);
-	ret->idle_ns = get_int(map, "zero", INT64_MAX);
+	ret->n_abandoned = (uint32_t)get_int(map, "abandoned", UINT32_MAX);
+	ret->idle_ns = get_int(map, "idle", INT64_MAX);
 	ret->woken_ns = get_int(map, "woken", INT64_MAX);
 	ret->measured = get_int(map, "measured", 1) != 0;
 	ret->floor = (uint32_t)get_int(map, "floor", SCALE_REPLICAS_MAX);
-	ret->no_evidence_ns = get_int(map, "blind", INT64_MAX);
+	ret->no_evidence_ns = get_int(map, "no_evidence", INT64_MAX);
 	ret->dropped_ns = get_int(map, "dropped", INT64_MAX);
 	v = value_object_find(map, "cause");
-	if (v != NULL && v->tag == VALUE_STRING) {
-		struct str guard = deprecated_resolve(DEPRECATED_GUARD,
-		    value_str(*v));
-
-		if (guard.len < sizeof(ret->cause))
-			memcpy(ret->cause, guard.p, guard.len);
-	}
+	if (v != NULL && v->tag == VALUE_STRING && v->len < sizeof(ret->cause))
+		memcpy(ret->cause, v->text, v->len);
 	lists_read(map, ret);
 	metric_state_read(map, ret);
 	v = value_object_find(map, "direction");
@@ -389,21 +383,21 @@ scale_memory_read(struct value map, struct scale_memory *ret, struct diag *diag)
 
 /* X(key, member, maximum): the persisted integers of a breaker. */
 #define BREAKER_NUMBERS(X) \
-	X("asked", demand_ns, INT64_MAX) \
+	X("demand", demand_ns, INT64_MAX) \
 	X("down", down_ns, INT64_MAX) \
 	X("level", level, BREAKER_LEVEL_MAX) \
 	X("scheduled", scheduled_ns, INT64_MAX) \
 	X("stage", stage, BREAKER_INEFFECTIVE) \
 	X("step", step, UINT32_MAX) \
 	X("trials", trials, 1000) \
-	X("worse", failed_rounds, 1000) \
-	X("again", next_trial_ns, INT64_MAX) \
-	X("held", forced_closed_ns, INT64_MAX) \
-	X("word", stage_ns, INT64_MAX)
+	X("failed_rounds", failed_rounds, 1000) \
+	X("next_trial", next_trial_ns, INT64_MAX) \
+	X("forced_closed", forced_closed_ns, INT64_MAX) \
+	X("stage_since", stage_ns, INT64_MAX)
 #define BREAKER_RATES(X) \
 	X("share", share) \
-	X("was", failures_before) \
-	X("base", failure_floor)
+	X("failures_before", failures_before) \
+	X("failure_floor", failure_floor)
 
 static void
 add_rate(struct builder *builder, const char *key, double d)
@@ -428,7 +422,7 @@ breaker_memory_value(struct arena *arena, const struct breaker *b)
 
 	add_u64(&builder, "format", REGENT_FORMAT_MEMORY);
 	add_u64(&builder, "carried", b->carried);
-	add_u64(&builder, "before", b->rate_before);
+	add_u64(&builder, "rate_before", b->rate_before);
 #define X(name, member, max) add_u64(&builder, name, (uint64_t)b->member);
 	BREAKER_NUMBERS(X)
 #undef X
@@ -452,7 +446,7 @@ breaker_memory_read(struct value map, struct breaker *b, struct diag *diag)
 	if (e != OK)
 		return e;
 	b->carried = get_u64(map, "carried");
-	b->rate_before = get_u64(map, "before");
+	b->rate_before = get_u64(map, "rate_before");
 #define X(name, member, max) b->member = get_int(map, name, max);
 	BREAKER_NUMBERS(X)
 #undef X

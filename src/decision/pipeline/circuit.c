@@ -897,7 +897,7 @@ build_explanation(struct breaker_set *set)
 		    circuit_explain(&set->items[i]));
 	return OBJECT(arena, { "state", row_enum_value(ROW_ENUM_state,
 	    (int)circuit_effective_state(&set->row)) },
-	    { "why", texts_value(arena, lines, set->n) },
+	    { "explanation", texts_value(arena, lines, set->n) },
 	    { "thresholds", evaluate_circuit_thresholds(&set->items[0].object, input) },
 	    { "input", input });
 }

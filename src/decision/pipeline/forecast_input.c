@@ -239,7 +239,7 @@ forecast_value(struct arena *arena, const struct forecast *f)
 	    { "load", known ? metric_round(arena, f->load) : VALUE_UNDEF },
 	    { "per_replica", f->basis != FORECAST_NO_BASIS ? metric_round(arena, f->per_replica) :
 		VALUE_UNDEF },
-	    { "provide", known ? metric_round(arena, f->provide) : VALUE_UNDEF },
+	    { "provisioned", known ? metric_round(arena, f->provide) : VALUE_UNDEF },
 	    { "replicas", f->is_sized ? value_int(f->replicas) : VALUE_UNDEF },
 	    { "signal", value_string_c(signals[f->signal]) },
 	    { "summary", value_string_c(summarize(arena, f)) });

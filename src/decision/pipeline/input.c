@@ -48,9 +48,9 @@ window_value(struct arena *arena, const struct window_stats *stats,
 	    { "capped", stats->capped == NULL ? VALUE_UNDEF :
 	    value_string_c(arena_strdup(arena, stats->capped)) },
 	    { "coverage", metric_round(arena, stats->coverage) },
-	    { "filled", target ? rate_value(arena, stats, true) : VALUE_UNDEF },
 	    { "gauges", imputed_gauges(arena, stats) },
-	    { "known", target ? rate_value(arena, stats, false) : VALUE_UNDEF },
+	    { "imputed", target ? rate_value(arena, stats, true) : VALUE_UNDEF },
+	    { "reported", target ? rate_value(arena, stats, false) : VALUE_UNDEF },
 	    { "samples", value_number_from_u64(arena, stats->sums.requests) },
 	    { "seconds", value_int(stats->window_s) }, { "short", short_window });
 }

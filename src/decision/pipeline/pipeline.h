@@ -398,7 +398,7 @@ void pipeline_result_copy(struct pipeline_result *result, bool whole_input,
     struct arena *arena);
 
 /* Returns a circuit's row for display, in `arena`. `state` is the effective
- * state (the worst of its zones), `machine` the computed state, and `share` the
+ * state (the worst of its zones), `computed_state` the computed state, and `share` the
  * admitted percentage while half-open. */
 struct value pipeline_circuit_for_display(struct arena *arena, struct value row);
 

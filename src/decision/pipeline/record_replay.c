@@ -5,7 +5,6 @@
  * every read recorded. The windows are locked, so both runs agree. */
 #include <stdlib.h>
 
-#include "base/deprecated.h"
 #include "decision/pipeline/internal.h"
 #include "regent/version.h"
 
@@ -209,7 +208,7 @@ comparable_status(struct arena *arena, struct value status)
 	    .anomaly = row.anomaly.len != 0 ? value_string_c("") : VALUE_NIL);
 }
 
-/* Reduces each line of a target's trace to the guard's current name and its
+/* Reduces each line of a target's trace to the guard's name and its
  * count. A circuit's trace has only text. */
 static struct value
 comparable_trace(struct arena *arena, struct str kind, struct value trace)
@@ -224,11 +223,9 @@ comparable_trace(struct arena *arena, struct str kind, struct value trace)
 		const char *line = trace.items[i].tag != VALUE_STRING ? "" :
 		    arena_strndup(arena, trace.items[i].text, trace.items[i].len);
 		size_t len = strcspn(line, " ");
-		struct str guard = deprecated_resolve(DEPRECATED_GUARD,
-		    str_from(line, len));
 
-		lines[i] = value_string_c(arena_printf(arena, STR_FMT " %llu",
-		    STR_ARG(guard), strtoull(line + len, NULL, 10)));
+		lines[i] = value_string_c(arena_printf(arena, "%.*s %llu",
+		    (int)len, line, strtoull(line + len, NULL, 10)));
 	}
 	return value_array(lines, trace.len);
 }
@@ -253,7 +250,7 @@ difference(struct arena *arena, const struct row_decision *original,
 		{ "circuit", original->circuit, replayed->circuit },
 		{ "status", comparable_status(arena, original->status),
 		    comparable_status(arena, replayed->status) },
-		{ "ended", value_bool(original->override_expired),
+		{ "override_expired", value_bool(original->override_expired),
 		    value_bool(replayed->override_expired) },
 	};
 	struct buf text = { 0 };

@@ -54,7 +54,7 @@ pipeline_circuit_for_display(struct arena *arena, struct value value)
 
 	row_circuit_read(value, &row);
 	state = circuit_effective_state(&row);
-	value = value_object_with(arena, value, value_string_c("machine"),
+	value = value_object_with(arena, value, value_string_c("computed_state"),
 	    row_enum_value(ROW_ENUM_state, (int)worst_state(&row)));
 	value = value_object_with(arena, value, value_string_c("state"),
 	    row_enum_value(ROW_ENUM_state, (int)state));

@@ -459,7 +459,7 @@ build_result(struct circuit_tick *t, const struct breaker_decision *decision)
 	return OBJECT(arena,
 	    { "proposed", t->has_verdict ? value_bool(t->verdict.open) : VALUE_NIL },
 	    { "state", row_enum_value(ROW_ENUM_state, (int)b->state) },
-	    { "held", text_or_none(t, decision->limited_by) },
+	    { "limited_by", text_or_none(t, decision->limited_by) },
 	    { "reason", text_or_none(t, failed ? t->object.text :
 	    decision->reason) },
 	    { "opens", value_number_from_u64(arena, b->opens) },

@@ -30,8 +30,8 @@ const char *
 pipeline_failure_name(enum pipeline_failure failure)
 {
 	static const char *const names[] = {
-		[PIPELINE_OK] = "good",
-		[PIPELINE_NOT_EVALUATED] = "asked_nothing",
+		[PIPELINE_OK] = "ok",
+		[PIPELINE_NOT_EVALUATED] = "not_evaluated",
 		[PIPELINE_NO_POLICY] = "no_policy",
 		[PIPELINE_UNDEFINED] = "undefined",
 		[PIPELINE_ERROR] = "error",

@@ -11,7 +11,7 @@
 #include "decision/rollout/timeline.h"
 
 enum {
-	WHAT_MAX = 40, /* Bytes of row_divergence.what. */
+	WHAT_MAX = 40, /* Bytes of row_divergence.field. */
 	HOLD_FRACTION = 4, /* An interval also suffices if it is this part of the step. */
 	INCIDENT_HOLD_S = 180,
 	INCIDENT_LATENCY_FACTOR = 2,
@@ -81,7 +81,7 @@ struct comparison {
 	struct rollout_timeline timeline;
 };
 
-#define SUMS(X) X(ticks) X(targets) X(differing) X(halved) X(active) X(candidate) X(circuits) \
+#define SUMS(X) X(ticks) X(targets) X(differing) X(halved) X(current) X(candidate) X(circuits) \
 	X(opened) X(kept_closed) X(failed)
 
 static void
@@ -117,12 +117,12 @@ differs(const struct difference *d, enum difference_kind kind)
 static enum difference_kind
 stored_kind(const struct row_divergence *row)
 {
-	if (str_eq_c(row->what, "replicas"))
-		return row->candidate < row->active ? DIFFERENCE_FEWER : DIFFERENCE_MORE;
-	if (str_eq_c(row->what, "rejected_percent"))
-		return row->candidate < row->active ? DIFFERENCE_ADMITS : DIFFERENCE_REJECTS;
+	if (str_eq_c(row->field, "replicas"))
+		return row->candidate < row->current ? DIFFERENCE_FEWER : DIFFERENCE_MORE;
+	if (str_eq_c(row->field, "rejected_percent"))
+		return row->candidate < row->current ? DIFFERENCE_ADMITS : DIFFERENCE_REJECTS;
 	/* A call setting shows again at the next tick. */
-	return str_eq_c(row->what, "failure") ? DIFFERENCE_FAILURE : DIFFERENCE_SETTING;
+	return str_eq_c(row->field, "failure") ? DIFFERENCE_FAILURE : DIFFERENCE_SETTING;
 }
 
 static void
@@ -133,17 +133,17 @@ load_entry(struct comparison *c, struct value stored)
 	struct finding *f;
 
 	row_divergence_read(stored, &row);
-	if (row.key.len == 0 || row.what.len == 0)
+	if (row.key.len == 0 || row.field.len == 0)
 		return;
 	entry = get_entry(c, row.key);
-	entry->times = row.times;
+	entry->times = row.ticks;
 	entry->first_s = row.first;
 	entry->last_s = row.last;
 	entry->verdict = row.verdict;
 	entry->shown = f = &entry->largest;
-	*f = (struct finding){ .kind = stored_kind(&row), .at_s = row.at, .baseline = row.active,
+	*f = (struct finding){ .kind = stored_kind(&row), .at_s = row.at, .baseline = row.current,
 		.candidate = row.candidate };
-	IGNORE_RESULT(snprintf(f->what, sizeof(f->what), STR_FMT, STR_ARG(row.what)));
+	IGNORE_RESULT(snprintf(f->what, sizeof(f->what), STR_FMT, STR_ARG(row.field)));
 	IGNORE_RESULT(snprintf(f->summary, sizeof(f->summary), STR_FMT, STR_ARG(row.summary)));
 	entry->status.changes = kinds[f->kind].change;
 }
@@ -412,7 +412,7 @@ add_to_sums(struct row_rollout_comparison *sums, const struct difference *d)
 		return;
 	}
 	sums->targets++;
-	sums->active += baseline;
+	sums->current += baseline;
 	sums->candidate += candidate;
 	sums->differing += differs(d, DIFFERENCE_FEWER) || differs(d, DIFFERENCE_MORE);
 	sums->halved += d->failures[SIDE_BASELINE] == PIPELINE_OK && candidate < d->needed &&
@@ -461,7 +461,7 @@ comparison_end_tick(struct comparison *c, const struct row_rollout_rules *rules,
 	rollout_timeline_add(&c->timeline, (struct timeline_period){ .from_s = tick_s, .ticks = 1,
 	    .targets = c->sums.targets - before.targets,
 	    .differ = c->sums.differing - before.differing,
-	    .current = c->sums.active - before.active,
+	    .current = c->sums.current - before.current,
 	    .candidate = c->sums.candidate - before.candidate });
 }
 
@@ -553,11 +553,11 @@ entries_value(const struct entry *const *entries, size_t n, struct arena *arena)
 		const struct entry *e = entries[i];
 
 		rows[i] = ROW_WRITE(arena, divergence, .key = copy_text(arena, e->key),
-		    .times = wire_u64(arena, e->times), .first = wire_u64(arena, e->first_s),
+		    .ticks = wire_u64(arena, e->times), .first = wire_u64(arena, e->first_s),
 		    .last = wire_u64(arena, e->last_s), .at = wire_u64(arena, e->shown->at_s),
-		    .active = wire_u64(arena, e->shown->baseline),
+		    .current = wire_u64(arena, e->shown->baseline),
 		    .candidate = wire_u64(arena, e->shown->candidate),
-		    .what = copy_text(arena, str_from_c(e->shown->what)),
+		    .field = copy_text(arena, str_from_c(e->shown->what)),
 		    .summary = copy_text(arena, str_from_c(e->shown->summary)),
 		    .verdict = row_enum_value(ROW_ENUM_verdict, (int)e->verdict));
 	}
@@ -577,7 +577,7 @@ judge_region(const struct row_rollout_comparison *sums, const struct row_rollout
 	}
 	if (n_failed == 0 && sums->ticks >= ROLLOUT_TICKS_MIN &&
 	    sums->halved * 100 > sums->targets * rules->max_halved_targets_percent &&
-	    sums->active >= sums->candidate + HALVED_REPLICAS_MIN * sums->ticks) {
+	    sums->current >= sums->candidate + HALVED_REPLICAS_MIN * sums->ticks) {
 		*ret_reason = arena_printf(arena, "the candidate would halve %.3g%% of the targets",
 		    100.0 * (double)sums->halved / (double)sums->targets);
 		return ROW_VERDICT_FAILED;

@@ -250,7 +250,7 @@ model_init(struct model *m, struct stress *s)
 		struct value rate = metric_round(s->arena, m->rate);
 
 		m->forecast = OBJECT(s->arena, { "expected", rate }, { "load", rate },
-		    { "per_replica", value_int(STRESS_NOMINAL_RATE) }, { "provide", rate },
+		    { "per_replica", value_int(STRESS_NOMINAL_RATE) }, { "provisioned", rate },
 		    { "replicas", value_int(m->replicas) });
 	}
 }
@@ -366,7 +366,7 @@ forecast_value(const struct model *m, double load)
 	return input_with_defaults(arena, OBJECT(arena,
 	    { "expected", metric_round(arena, stress_number(live, "expected", 0) * load) },
 	    { "load", metric_round(arena, stress_number(live, "load", 0) * load) },
-	    { "provide", metric_round(arena, stress_number(live, "provide", 0) * load) },
+	    { "provisioned", metric_round(arena, stress_number(live, "provisioned", 0) * load) },
 	    { "replicas", replicas < 0 ? VALUE_UNDEF : count_value(replicas * load) }), live);
 }
 

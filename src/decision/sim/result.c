@@ -29,8 +29,8 @@ decision_value(struct arena *arena, const struct sim_decision *d)
 	const struct value_pair pairs[] = {
 		{ value_string_c("at_s"), value_int(d->at_s) },
 		{ value_string_c("object"), value_string_c(d->object) },
-		{ value_string_c("was"), d->previous },
-		{ value_string_c("is"), d->current },
+		{ value_string_c("before"), d->previous },
+		{ value_string_c("after"), d->current },
 		{ value_string_c("reason"), value_string(d->reason) },
 	};
 

@@ -288,7 +288,7 @@ client_announce(struct regent_circuit *circuit)
 	if (fd < 0)
 		return;
 	IGNORE_RESULT(path_add(path, sizeof(path), circuit->name));
-	len = (size_t)snprintf(head, HEAD_MAX, "GET /v1/circuits/%s?look "
+	len = (size_t)snprintf(head, HEAD_MAX, "GET /v1/circuits/%s?peek "
 	    "HTTP/1.1\r\nHost: regent\r\nConnection: close\r\n\r\n", path);
 	IGNORE_RESULT(send(fd, head, len, MSG_NOSIGNAL));
 	IGNORE_RESULT(close(fd));

@@ -18,8 +18,8 @@ promql_result_name(enum promql_result outcome)
 {
 	static const char *const names[] = {
 		[PROMQL_NUMBER] = "number",
-		[PROMQL_NOTHING] = "nothing",
-		[PROMQL_MANY] = "many",
+		[PROMQL_NOTHING] = "empty",
+		[PROMQL_MANY] = "multiple",
 		[PROMQL_FAILED] = "failed",
 	};
 

@@ -12,7 +12,7 @@ enum promql_result {
 	PROMQL_MANY, /* Several series; the query must aggregate them. */
 	PROMQL_FAILED, /* An error, or an invalid response. */
 };
-/* Returns "number", "nothing", "many" or "failed". */
+/* Returns "number", "empty", "multiple" or "failed". */
 const char *promql_result_name(enum promql_result result);
 
 /* Appends the URL that evaluates `query` at `time_ns`. `base` is the server's

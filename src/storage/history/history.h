@@ -33,7 +33,7 @@
 	X(GAP, "gap", \
 	    "key *: this member may have missed decisions since the previous " \
 	    "record") \
-	X(MINUTE, "minute", "a checkpoint row, with key REGION/*") \
+	X(CHECKPOINT, "checkpoint", "a checkpoint row, with key REGION/*") \
 	X(ROLLUP, "rollup", \
 	    "no row, but rollups of one region (decision/report), keyed by the first")
 

@@ -16,7 +16,6 @@
 
 #define COMMAND(ident, name, audited, help) struct args_##name {
 #define ARG WIRE_MEMBER
-#define ARG_AS WIRE_MEMBER_AS
 #define END };
 #include "storage/state/command.def"
 struct args_decision {
@@ -30,7 +29,6 @@ struct args_common {
 };
 #undef COMMAND
 #undef ARG
-#undef ARG_AS
 #undef END
 
 #define COMMAND(ident, name, audited, help) \
@@ -38,7 +36,6 @@ struct args_common {
 	args_##name##_read(struct value from, struct args_##name *ret) \
 	{
 #define ARG WIRE_READ
-#define ARG_AS WIRE_READ_AS
 #define END }
 #include "storage/state/command.def"
 static inline void
@@ -58,18 +55,15 @@ args_common_read(struct value from, struct args_common *ret)
 }
 #undef COMMAND
 #undef ARG
-#undef ARG_AS
 #undef END
 
 #define COMMAND(ident, name, audited, help) \
 	extern const char *const args_##name##_names[]; \
 	struct args_##name##_values {
 #define ARG(name, type, need, help) struct value name;
-#define ARG_AS(name, key, type, need, help) struct value name;
 #define END };
 #include "storage/state/command.def"
 #undef COMMAND
 #undef ARG
-#undef ARG_AS
 #undef END
 #define ARGS_FIELDS(name, ...) WIRE_FIELDS_OF(args_##name, __VA_ARGS__)

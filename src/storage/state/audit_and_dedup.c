@@ -293,8 +293,8 @@ audit_subject(struct apply *a, const struct args_common *common)
 			return value_string_c(arena_printf(a->arena,
 			    STR_FMT "/" STR_FMT, STR_ARG(common->region),
 			    STR_ARG(parts[i])));
-	if (common->user.p != NULL)
-		return value_string(common->user);
+	if (common->principal.p != NULL)
+		return value_string(common->principal);
 	return wire_text(common->key.p != NULL ? common->key : common->region);
 }
 
@@ -323,7 +323,7 @@ audit_args(struct apply *a, const struct state_command *c,
 	static const char *const names[] = { "version", "activate", "replicas",
 		"state", "for_ns", "url", "every_ns", "sha256", "by_ns",
 		"verdict", "approve", "spec" };
-	static const char *const staging[] = { "mode", "release" };
+	static const char *const staging[] = { "mode", "rules" };
 	static const char *const granted[] = { "region", "namespace", "role" };
 	struct args_put_target args; /* put_circuit has the same `spec` argument */
 	struct value ret;
@@ -331,7 +331,7 @@ audit_args(struct apply *a, const struct state_command *c,
 	if (c->kind == STATE_SET_REGION)
 		return wire_select_fields(a->arena, c->args, staging,
 		    spec_fits(c->args) ? 2 : 1);
-	if (common->user.p != NULL)
+	if (common->principal.p != NULL)
 		return wire_select_fields(a->arena, c->args, granted,
 		    ARRAY_LEN(granted));
 	args_put_target_read(c->args, &args);

@@ -16,7 +16,7 @@ enum { FLUSH_BYTES = 1 << 20 }; /* bytes buffered before the sink is called */
 const enum store_table backup_tables[BACKUP_TABLES] = {
 	STORE_STREAM, STORE_BLOB, STORE_VERSION, STORE_ACTIVE, STORE_DATA,
 	STORE_GRANT, STORE_KEY, STORE_AGENT, STORE_TARGET, STORE_CIRCUIT,
-	STORE_PULL, STORE_REVOCATION, STORE_REGION, STORE_DATA_HISTORY, STORE_RECEIVER,
+	STORE_SOURCE, STORE_REVOCATION, STORE_REGION, STORE_DATA_HISTORY, STORE_RECEIVER,
 	STORE_STOP,
 };
 
@@ -363,7 +363,7 @@ verify_grant(struct verifier *v, struct value value, struct store_key *ret)
 	struct row_grant row;
 
 	row_grant_read(value, &row);
-	*ret = key_from_grant(row.principal, row.region, row.space);
+	*ret = key_from_grant(row.principal, row.region, row.namespace);
 	return state_principal_check(row.principal, v->diag);
 }
 
@@ -522,7 +522,7 @@ static const struct {
 	[STORE_REVOCATION] = { STATE_REVOCATIONS_ALL_MAX, "revocation",
 	    verify_revocation, NULL },
 	[STORE_REGION] = { STATE_REGIONS_MAX, "region setting", verify_source, NULL },
-	[STORE_PULL] = { STATE_REGIONS_MAX, "pull", verify_source, NULL },
+	[STORE_SOURCE] = { STATE_REGIONS_MAX, "source", verify_source, NULL },
 	[STORE_RECEIVER] = { RECEIVERS_MAX, "receiver", verify_receiver, NULL },
 	[STORE_STOP] = { STATE_STOPS_MAX, "emergency stop", verify_stop, NULL },
 };

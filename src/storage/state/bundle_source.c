@@ -21,7 +21,7 @@ source_find(struct apply *a, struct str region, struct row_document *ret)
 {
 	struct store_key key = key_from_text(region);
 	struct value row = VALUE_UNDEF;
-	enum err e = row_get(a->txn, STORE_PULL, &key, a->arena, &row, a->diag);
+	enum err e = row_get(a->txn, STORE_SOURCE, &key, a->arena, &row, a->diag);
 
 	row_document_read(row, ret);
 	return e;
@@ -33,7 +33,7 @@ source_put(struct apply *a, struct str region, struct value row)
 	struct store_key key = key_from_text(region);
 
 	a->changed = true;
-	return row_put(a->txn, STORE_PULL, &key, ROW_REWRITE(a->arena, row,
+	return row_put(a->txn, STORE_SOURCE, &key, ROW_REWRITE(a->arena, row,
 	    document, .region = value_string(region),
 	    .revision = wire_u64(a->arena, a->revision)), a->diag);
 }
@@ -68,7 +68,7 @@ enum err
 bundle_source_delete(struct apply *a, struct str region)
 {
 	struct store_key key = key_from_text(region);
-	enum err e = store_delete(a->txn, STORE_PULL, &key, a->diag);
+	enum err e = store_delete(a->txn, STORE_SOURCE, &key, a->diag);
 
 	return e == ERR_NOTFOUND ? OK : e;
 }
@@ -87,7 +87,7 @@ apply_pull_bundle(struct apply *a, const struct state_command *c,
 	args_pull_bundle_read(c->args, &args);
 	e = source_find(a, args.region, &existing);
 	if (e == ERR_NOTFOUND)
-		e = quota_check_insert(a, STORE_PULL, STATE_REGIONS_MAX,
+		e = quota_check_insert(a, STORE_SOURCE, STATE_REGIONS_MAX,
 		    "bundle sources");
 	if (e == OK)
 		e = active_get_own(a, args.region, &active);

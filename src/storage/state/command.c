@@ -30,32 +30,26 @@ enum {
 static const struct wire_spec args_specs[] = {
 #define COMMAND(ident, id, audited, description) { 0 },
 #define ARG WIRE_SPEC
-#define ARG_AS WIRE_SPEC_AS
 #define END
 #include "storage/state/command.def"
 #undef COMMAND
 #undef ARG
-#undef ARG_AS
 #undef END
 };
 
 #define COMMAND(ident, name, audited, description) \
 	const char *const args_##name##_names[] = {
 #define ARG(name, type, need, description) #name,
-#define ARG_AS(name, key, type, need, description) key,
 #define END NULL };
 #include "storage/state/command.def"
 #undef COMMAND
 #undef ARG
-#undef ARG_AS
 #undef END
 
 static const struct wire_spec row_specs[] = {
 #define ARG WIRE_SPEC
-#define ARG_AS WIRE_SPEC_AS
 #include "storage/state/decision_args.def"
 #undef ARG
-#undef ARG_AS
 };
 
 static const struct {
@@ -67,12 +61,10 @@ static const struct {
 #define FREEING(ident, id, audited, description) \
 	[STATE_##ident] = { #id, audited, true },
 #define ARG(id, type, need, description)
-#define ARG_AS(id, key, type, need, description)
 #define END
 #include "storage/state/command.def"
 #undef COMMAND
 #undef ARG
-#undef ARG_AS
 #undef END
 };
 
@@ -190,10 +182,10 @@ state_command_format(const struct state_command *c)
 	if (has_kubernetes_spec(c) || value_defined(common.managed_by) ||
 	    (common.key.p != NULL && value_defined(common.force)))
 		return STATE_ENTRY_KUBERNETES;
-	if (common.space.p != NULL || common.regional)
+	if (common.namespace.p != NULL || common.regional)
 		return STATE_ENTRY_SECURITY;
 	if ((c->kind == STATE_GRANT || c->kind == STATE_REVOKE) &&
-	    state_principal_is_oidc(common.user))
+	    state_principal_is_oidc(common.principal))
 		return STATE_ENTRY_SECURITY;
 	if (has_regional_agent(c))
 		return STATE_ENTRY_SECURITY;
@@ -525,14 +517,14 @@ check_grant(const struct state_command *c, const struct args_common *common,
     struct diag *diag)
 {
 	struct args_grant args;
-	enum err e = state_principal_check(common->user, diag);
+	enum err e = state_principal_check(common->principal, diag);
 	int known;
 
 	args_grant_read(c->args, &args);
 	if (e == OK && common->region.p != NULL)
 		e = state_name_check(common->region, "region", true, diag);
-	if (e == OK && common->space.p != NULL)
-		e = state_name_check(common->space, "namespace", false, diag);
+	if (e == OK && common->namespace.p != NULL)
+		e = state_name_check(common->namespace, "namespace", false, diag);
 	if (e != OK || c->kind == STATE_REVOKE ||
 	    row_enum_parse(ROW_ENUM_role, args.role, &known))
 		return e;
@@ -775,7 +767,7 @@ args_too_long(enum state_command_kind kind, size_t len, struct diag *diag)
 #define PACKED(FIELD) \
 	FIELD(c, STR, REQUIRED, "command name") \
 	FIELD(a, ANY, REQUIRED, "arguments") \
-	FIELD##_AS(user, "by", STR, OPTIONAL, "principal") \
+	FIELD(u, STR, OPTIONAL, "principal") \
 	FIELD(id, STR, OPTIONAL, "client id") \
 	FIELD(n, U64, OPTIONAL, "client sequence number") \
 	FIELD(ar, U64, OPTIONAL, "audit retention, in seconds") \
@@ -798,7 +790,7 @@ state_command_encode(const struct state_command *c, struct buf *out,
 	pairs[n].key = value_string(STR("c"));
 	pairs[n++].val = value_string_c(commands[c->kind].name);
 	if (c->principal.len > 0)
-		pairs[n++] = (struct value_pair){ value_string_c("by"),
+		pairs[n++] = (struct value_pair){ value_string_c("u"),
 			value_string(c->principal) };
 	if (c->client.len > 0) {
 		pairs[n].key = value_string(STR("id"));
@@ -876,7 +868,7 @@ state_command_decode(struct arena *arena, struct str bytes,
 	if (len > args_max(c.kind))
 		return args_too_long(c.kind, len, diag);
 	c.args = packed.a;
-	c.principal = packed.user;
+	c.principal = packed.u;
 	c.client = packed.id;
 	c.seq = packed.n;
 	c.audit_retention_s = packed.ar;

@@ -192,7 +192,7 @@ history_value(const struct edit *d)
 		    { "size", wire_u64(arena, v->size) }, { "status", row_text(v->status) },
 		    { "previous", wire_u64(arena, v->previous) },
 		    { "until", wire_u64(arena, v->until) },
-		    { "polled", value_bool(v->polled) }, { "by", row_text(v->user) },
+		    { "polled", value_bool(v->polled) }, { "user", row_text(v->user) },
 		    { "time", value_int(v->time) }, { "note", row_text(v->note) },
 		    { "from", row_text(v->from) }, { "approved_by", row_text(v->approved_by) },
 		    { "approval", row_text(v->approval) }, { NULL, VALUE_UNDEF } });

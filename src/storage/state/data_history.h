@@ -30,7 +30,7 @@ WIRE_STRUCT(data_history, DATA_HISTORY)
 	FIELD(previous, U64, OPTIONAL, "version that it replaced") \
 	FIELD(until, U64, OPTIONAL, "revision at which it was last replaced") \
 	FIELD(polled, BOOL, OPTIONAL, "it came from the document's source") \
-	FIELD##_AS(user, "by", STR, REQUIRED, "author") \
+	FIELD(user, STR, REQUIRED, "author") \
 	FIELD(time, I64, REQUIRED, "commit time") \
 	FIELD(note, STR, OPTIONAL, "note from the author") \
 	FIELD(from, STR, OPTIONAL, "origin of the content") \

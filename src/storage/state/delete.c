@@ -172,7 +172,7 @@ check_region_empty(struct apply *a, struct str region)
 		{ STORE_KEY, "keys", "signing-key delete" },
 		{ STORE_RECEIVER, "notification receivers", "notify delete --region" },
 		{ STORE_STOP, "emergency stops", "target resume` or `regent circuit release" },
-		{ STORE_PULL, "a bundle source",
+		{ STORE_SOURCE, "a bundle source",
 		    "bundle source set --stop --region" },
 	};
 	struct store_key prefix = key_from_text(region);

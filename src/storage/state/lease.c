@@ -1,6 +1,6 @@
 /* Elected actuation leases. Of the agents that match a target's
  * label selector, only the lease holder may scale it. The target's row holds
- * `lease` (holder and token) and `done` (the last action carried out).
+ * `lease` (holder and token) and `last_actuation` (the last action carried out).
  *
  * The token is the revision that granted the lease, so it increases with every
  * grant, even if the target is recreated. A grant names the token that it
@@ -8,7 +8,7 @@
  *
  * Invariants (tests/unit/storage/state/test_lease.c):
  * 1. A command with an outdated token changes nothing.
- * 2. `done` only advances, and is never newer than the target.
+ * 2. `last_actuation` only advances, and is never newer than the target.
  * 3. A revision with an unknown outcome is never handed over: the grant
  *    reissues the decision under a new revision. A delayed holder and its
  *    successor therefore never both run one revision. An action that was undone

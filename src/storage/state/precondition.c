@@ -26,9 +26,9 @@ static struct subject
 grant_subject(struct apply *a, const struct args_common *common)
 {
 	struct str region = common->region.p == NULL ? STR("*") : common->region;
-	struct subject subject = pair_subject(a, STORE_GRANT, common->user, region);
+	struct subject subject = pair_subject(a, STORE_GRANT, common->principal, region);
 
-	subject.key = key_from_grant(common->user, region, common->space);
+	subject.key = key_from_grant(common->principal, region, common->namespace);
 	return subject;
 }
 
@@ -80,7 +80,7 @@ command_subject(struct apply *a, const struct state_command *c,
 			STR_ARG(common->agent)) };
 	case STATE_PULL_BUNDLE:
 	case STATE_STOP_BUNDLE:
-		return (struct subject){ STORE_PULL,
+		return (struct subject){ STORE_SOURCE,
 			key_from_text(common->region),
 			arena_printf(a->arena,
 			    "the bundle source of region " STR_FMT,
@@ -140,7 +140,7 @@ state_command_subject(const struct state_command *command)
 		return hash_bytes(common.key.p, common.key.len);
 	for (size_t i = 0; i < 5; i++) {
 		struct str part = (struct str[]){ common.region, common.path,
-			common.name, common.user, common.agent }[i];
+			common.name, common.principal, common.agent }[i];
 
 		if (part.len != 0)
 			subject = subject * 31 + hash_bytes(part.p, part.len) + i;

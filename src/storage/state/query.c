@@ -22,7 +22,7 @@ static const struct {
 	[STATE_TABLE_TOKEN] = { STORE_TOKEN, "token for agent", false },
 	[STATE_TABLE_REVOCATION] = { STORE_REVOCATION, "revocation of", true },
 	[STATE_TABLE_REGION] = { STORE_REGION, "setting of region", true },
-	[STATE_TABLE_PULL] = { STORE_PULL, "bundle source in region", true },
+	[STATE_TABLE_PULL] = { STORE_SOURCE, "bundle source in region", true },
 	[STATE_TABLE_FORECAST] = { STORE_FORECAST, "forecast of", true },
 	[STATE_TABLE_RECEIVER] = { STORE_RECEIVER, "receiver", true },
 	[STATE_TABLE_STOP] = { STORE_STOP, "emergency stop", true },
@@ -169,7 +169,7 @@ static bool
 is_visible(const struct state_view *view, enum state_table table,
     const struct state_list_query *q, const struct row_object_ref *ref)
 {
-	struct row_grant grant = { .space = STR("") };
+	struct row_grant grant = { .namespace = STR("") };
 
 	if (q->region.len > 0 && ref->region.len > 0 && !str_eq(q->region, ref->region))
 		return false;
@@ -180,10 +180,10 @@ is_visible(const struct state_view *view, enum state_table table,
 		return state_access_overlaps(view->access, ref->key);
 	if (table == STATE_TABLE_GRANT) {
 		row_grant_read(ref->raw, &grant);
-		if (q->space.len != 0 && !str_eq(q->space, grant.space))
+		if (q->space.len != 0 && !str_eq(q->space, grant.namespace))
 			return false;
 	}
-	return state_access_role(view->access, ref->region, grant.space) != STATE_NO_ROLE;
+	return state_access_role(view->access, ref->region, grant.namespace) != STATE_NO_ROLE;
 }
 
 /* A page under construction. */

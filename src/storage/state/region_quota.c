@@ -88,7 +88,7 @@ add_usage(const struct check *c, enum store_table table, bool by_region, struct 
 		struct value value = VALUE_UNDEF;
 		struct row_document row = { .size = 0 }; /* Other rows use the same names. */
 		struct row_token token = { .until = INT64_MAX };
-		struct row_grant grant = { .space = space };
+		struct row_grant grant = { .namespace = space };
 
 		if (has_blobs || !by_region) {
 			e = row_decode(c->arena, bytes, &value, c->diag);
@@ -103,7 +103,7 @@ add_usage(const struct check *c, enum store_table table, bool by_region, struct 
 		} else if (c->row_counts != NULL && map_has(c->row_counts, row.region)) {
 			++*(uint64_t *)map_get(c->row_counts, row.region);
 		} else if (by_region || (str_eq(row.region, c->region) &&
-		    str_eq(grant.space, space))) {
+		    str_eq(grant.namespace, space))) {
 			usage->rows++;
 			usage->bytes += store_row_size(key.len, bytes.len);
 		}
@@ -369,8 +369,8 @@ find_old_row(const struct check *c, const struct resource *resource,
 
 	/* A binding has no text key, because a user's name can contain slashes. */
 	if (resource->store == STORE_GRANT) {
-		const struct store_key key = key_from_grant(args->user, args->region,
-		    args->space);
+		const struct store_key key = key_from_grant(args->principal, args->region,
+		    args->namespace);
 
 		IGNORE_RESULT(row_get(c->view->txn, STORE_GRANT, &key, c->arena, &row, NULL));
 		return row;
@@ -403,7 +403,7 @@ region_quota_check(struct region_quota *quota, struct state_view *view,
 	if (resource != NULL)
 		c.region = args.key.len != 0 ? region_key_region(args.key) : args.region;
 	if (command->namespaced && resource != NULL)
-		c.space = args.key.len != 0 ? state_path_scope(args.key).space : args.space;
+		c.space = args.key.len != 0 ? state_path_scope(args.key).space : args.namespace;
 	if (!name_is_valid(NAME_ID, c.space))
 		c.space = STR("");
 	/* Only a user of all regions can write to "*", which therefore has no quota. */

@@ -98,8 +98,8 @@ check_revoked_row(struct restore *r, const struct backup_row *row, bool restore_
 	add_warning(r, arena_printf(r->arena, "role %s of " STR_FMT " in region "
 	    STR_FMT "%s" STR_FMT " was revoked after the backup, and %s",
 	    row_enum_name(ROW_ENUM_role, (int)grant.role), STR_ARG(grant.principal),
-	    STR_ARG(grant.region), grant.space.len == 0 ? "" : ", namespace ",
-	    STR_ARG(grant.space), restore_roles ? "is granted again" :
+	    STR_ARG(grant.region), grant.namespace.len == 0 ? "" : ", namespace ",
+	    STR_ARG(grant.namespace), restore_roles ? "is granted again" :
 	    "stays revoked (see --restore-roles)"));
 	if (!restore_roles)
 		IGNORE_RESULT(map_put(&r->kept_roles, row->key, current));
@@ -500,7 +500,7 @@ enum err
 state_ancestor_clusters(struct state_view *view, struct arena *arena,
     struct value *ret, struct diag *diag)
 {
-	struct store_key key = key_from_text(STR("was"));
+	struct store_key key = key_from_text(STR("ancestors"));
 	enum err e = row_get(view->txn, STORE_COUNTER, &key, arena, ret, diag);
 
 	if (e == ERR_NOTFOUND)
@@ -526,7 +526,7 @@ ancestor_add(struct value ids[ANCESTORS_MAX], size_t *n, struct value id)
 static enum err
 put_ancestors(struct restore *r)
 {
-	struct store_key key = key_from_text(STR("was"));
+	struct store_key key = key_from_text(STR("ancestors"));
 	struct state_view view = { .txn = r->a->txn };
 	struct value before, ids[ANCESTORS_MAX], inherited = r->backup.header.ancestors;
 	size_t n = 0;
@@ -577,7 +577,7 @@ replace(struct restore *r)
 		{ STORE_DATA_HISTORY, old_history },
 		{ STORE_DATA, old_document }, { STORE_ACTIVE, NULL },
 		{ STORE_GRANT, NULL }, { STORE_KEY, NULL }, { STORE_REGION, NULL },
-		{ STORE_OVERRIDE, NULL }, { STORE_PULL, NULL },
+		{ STORE_OVERRIDE, NULL }, { STORE_SOURCE, NULL },
 		{ STORE_FORECAST, NULL }, { STORE_RECEIVER, NULL },
 	};
 	struct apply *a = r->a;

@@ -69,15 +69,15 @@ apply_grant(struct apply *a, const struct state_command *c, struct value *ret)
 	enum err e;
 
 	args_grant_read(c->args, &args);
-	key = key_from_grant(args.user, args.region, args.space);
+	key = key_from_grant(args.principal, args.region, args.namespace);
 	e = row_get(a->txn, STORE_GRANT, &key, a->arena, &row, a->diag);
 	if (e == ERR_NOTFOUND)
 		e = quota_check_insert(a, STORE_GRANT, STATE_GRANTS_MAX,
 		    "granted roles");
 	if (e != OK)
 		return e;
-	row = ROW_WRITE(a->arena, grant, .principal = value_string(args.user),
-	    .region = value_string(args.region), .space = row_text(args.space),
+	row = ROW_WRITE(a->arena, grant, .principal = value_string(args.principal),
+	    .region = value_string(args.region), .namespace = row_text(args.namespace),
 	    .role = value_string(args.role), .user = value_string(a->principal),
 	    .time = value_int(a->time), .note = wire_text(args.note),
 	    .revision = wire_u64(a->arena, a->revision));
@@ -112,18 +112,18 @@ apply_revoke(struct apply *a, const struct state_command *c, struct value *ret)
 	enum err e;
 
 	args_revoke_read(c->args, &args);
-	store_key_add_str(&prefix, args.user);
+	store_key_add_str(&prefix, args.principal);
 	if (args.region.p != NULL)
 		store_key_add_str(&prefix, args.region);
-	e = rows_delete(a, STORE_GRANT, &prefix, is_in_namespace, &args.space, &n);
+	e = rows_delete(a, STORE_GRANT, &prefix, is_in_namespace, &args.namespace, &n);
 	if (e != OK)
 		return e;
 	if (n == 0)
 		return err_set(a->diag, ERR_NOTFOUND, STR_FMT " has no role%s",
-		    STR_ARG(args.user), args.space.p != NULL ? " in that namespace" :
+		    STR_ARG(args.principal), args.namespace.p != NULL ? " in that namespace" :
 		    args.region.p != NULL ? " in that region" : "");
 	a->changed = true;
-	*ret = ROW_WRITE(a->arena, result, .user = value_string(args.user),
+	*ret = ROW_WRITE(a->arena, result, .principal = value_string(args.principal),
 	    .revoked = wire_u64(a->arena, n));
 	return OK;
 }
@@ -172,8 +172,8 @@ highest_role(const struct state_access *access, const struct str *region,
 
 		if ((region == NULL || str_eq_c(grant->region, "*") ||
 		    str_eq(grant->region, *region)) &&
-		    (space == NULL || grant->space.len == 0 ||
-		    str_eq(grant->space, *space)))
+		    (space == NULL || grant->namespace.len == 0 ||
+		    str_eq(grant->namespace, *space)))
 			highest = MAX(highest, (int)grant->role);
 	}
 	return highest;

@@ -591,7 +591,7 @@ apply_turn_rollout(struct apply *a, const struct state_command *c,
 		(to == ROW_DONE && !state_rollout_is_watching(&active.rollout)) ||
 		(args.next && to != ROW_IN_PROGRESS)))
 		e = err_set(a->diag, ERR_INVAL,
-		    "the phase must be going, waiting or stopped");
+		    "the phase must be in_progress, waiting or stopped");
 	if (e == OK)
 		e = check_version(a, args.region, &active.rollout, args.version);
 	if (e == OK)

@@ -118,24 +118,20 @@ enum {
 enum state_command_kind {
 #define COMMAND(ident, name, audited, help) STATE_##ident,
 #define ARG(name, type, need, help)
-#define ARG_AS(name, key, type, need, help)
 #define END
 #include "storage/state/command.def"
 #undef COMMAND
 #undef ARG
-#undef ARG_AS
 #undef END
 };
 enum {
 	STATE__COMMAND_COUNT = 0
 #define COMMAND(ident, name, audited, help) +1
 #define ARG(name, type, need, help)
-#define ARG_AS(name, key, type, need, help)
 #define END
 #include "storage/state/command.def"
 #undef COMMAND
 #undef ARG
-#undef ARG_AS
 #undef END
 };
 

@@ -73,7 +73,7 @@ def test_service_is_served_at_a_bounded_cost(name, tmp_path):
                 "from_s": 60 * (EVENT_MINUTE + 6) if event else 0, "target": target, **keys,
                 "events": [{"from_s": 60 * EVENT_MINUTE, **event}]}
     result = simulate(tmp_path, scenario)
-    sizes = [keys["instances"]] + [decision["is"] for decision in result["decisions"]]
+    sizes = [keys["instances"]] + [decision["after"] for decision in result["decisions"]]
     assert result["good"] >= 0.995 and sizes[-1] <= most, (result["good"], sizes)
 
 

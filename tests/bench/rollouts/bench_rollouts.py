@@ -83,8 +83,8 @@ class Player:
         return truth
 
     def rollout(self, version, period, **fields):
-        row = {"version": 2, "activation": 2, "baseline": 1, "step": "replay", "course": "going",
-               "verdict": "pending", "release": {}, **fields}
+        row = {"version": 2, "activation": 2, "baseline": 1, "step": "replay", "phase": "in_progress",
+               "verdict": "pending", "rules": {}, **fields}
         return self.run(bundle=version.bundle, period=period, rollout=row)
 
 
@@ -133,7 +133,7 @@ def deciding_check(row):
     """Names the step and the check that ended a rollout."""
     if row["step"] == "replay":
         return "replay"
-    outcomes = row["compared"].get("outcomes", [])
+    outcomes = row["comparison"].get("outcomes", [])
     check = ("evidence" if row["verdict"] != "failed" else
              "stress test" if "stress test" in row["reason"] else
              "outcomes" if any(item.get("verdict") == "failed" for item in outcomes) else "decisions")

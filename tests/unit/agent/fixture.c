@@ -62,7 +62,7 @@ fake_tick(struct fake_controller *fake)
 
 	fake_publish(fake, WIRE_TICK, (struct wire_field[]){
 	    { "cluster", value_string_c(fixture->cluster) },
-	    { "generation", value_int((int64_t)fixture->timeline) },
+	    { "timeline", value_int((int64_t)fixture->timeline) },
 	    { "region", value_string_c(fixture->stream) },
 	    { "revision", value_int((int64_t)fixture->revision) },
 	    { "member", value_int(1 + (fake - fixture->fakes)) },
@@ -80,7 +80,7 @@ fixture_publish(struct fixture *fixture, uint64_t previous, uint64_t revision,
 		fake_publish(&fixture->fakes[i], WIRE_PUBLISH,
 		    (struct wire_field[]){
 		    { "cluster", value_string_c(fixture->cluster) },
-		    { "generation", value_int((int64_t)fixture->timeline) },
+		    { "timeline", value_int((int64_t)fixture->timeline) },
 		    { "region", value_string_c(fixture->stream) },
 		    { "revision", value_int((int64_t)revision) },
 		    { "previous", value_int((int64_t)previous) },
@@ -111,7 +111,7 @@ handle_catch_up(struct fake_controller *fake, struct value request,
 	struct fixture *fixture = fake->fixture;
 	struct value rows = fixture_json(fixture, fixture->rows);
 	/* The continuation token is opaque to the agent. */
-	uint64_t part = wire_u64_or(wire_get(request, "place"), "part", 0);
+	uint64_t part = wire_u64_or(wire_get(request, "cursor"), "part", 0);
 	struct value_pair next = { value_string_c("part"),
 		value_int((int64_t)part + 1) };
 	bool more = fixture->paginate && part + 1 < rows.len;
@@ -121,11 +121,11 @@ handle_catch_up(struct fake_controller *fake, struct value request,
 	fake_respond(reply, WIRE_CAUGHT_UP, (struct wire_field[]){
 	    { "code", value_string_c("OK") },
 	    { "cluster", value_string_c(fixture->cluster) },
-	    { "generation", value_int((int64_t)fixture->timeline) },
+	    { "timeline", value_int((int64_t)fixture->timeline) },
 	    { "region", value_string_c(fixture->config.region) },
 	    { "revision", value_int((int64_t)fixture->revision) },
-	    { "whole", value_bool(true) }, { "changes", rows },
-	    { "place", more ? value_object_from(&next, 1) : VALUE_UNDEF },
+	    { "snapshot", value_bool(true) }, { "changes", rows },
+	    { "cursor", more ? value_object_from(&next, 1) : VALUE_UNDEF },
 	    { NULL, VALUE_UNDEF } });
 }
 
@@ -180,7 +180,7 @@ handle_registration(struct fake_controller *fake, struct sp_request *reply)
 	fake_respond(reply, WIRE_ENROLLED, (struct wire_field[]){
 	    { "code", value_string_c("OK") },
 	    { "cluster", value_string_c(fake->fixture->cluster) },
-	    { "node", value_int(1) }, { "generation", value_int(1) },
+	    { "member", value_int(1) }, { "timeline", value_int(1) },
 	    { NULL, VALUE_UNDEF } });
 }
 
@@ -193,8 +193,8 @@ handle_lease(struct fake_controller *fake, struct value request, struct sp_reque
 	fake_respond(reply, WIRE_LEASED, (struct wire_field[]){
 	    { "code", value_string_c("OK") },
 	    { "leases", fixture->id_taken ? VALUE_UNDEF : wire_get(request, "leases") },
-	    { "taken", value_bool(fixture->id_taken) },
-	    { "waits", value_bool(fixture->id_waits) }, { NULL, VALUE_UNDEF } });
+	    { "held_by_duplicate", value_bool(fixture->id_taken) },
+	    { "holder_is_stale", value_bool(fixture->id_waits) }, { NULL, VALUE_UNDEF } });
 }
 
 static void
@@ -227,8 +227,8 @@ on_request(void *owner, struct sp_request *reply, const struct pki_identity *pee
 	}
 	if (message.type == WIRE_ACK) {
 		fixture->acked = wire_u64_or(message.fields, "revision", 0);
-		fixture->refused = wire_u64_or(message.fields, "refused", 0);
-		rejection = wire_str_or(message.fields, "why", STR(""));
+		fixture->refused = wire_u64_or(message.fields, "rejected_revision", 0);
+		rejection = wire_str_or(message.fields, "reason", STR(""));
 		IGNORE_RESULT(snprintf(fixture->rejection,
 		    sizeof(fixture->rejection), STR_FMT, STR_ARG(rejection)));
 	}

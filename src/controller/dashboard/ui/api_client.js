@@ -71,12 +71,12 @@ async function streamEvents() {
 		} catch { /* The loop retries. */ }
 		clearInterval(watch);
 		wait = received ? 500 : document.hidden ? 3e4 : Math.min(1e4, wait * 2);
-		if (!received) await request('overview').then(body => onEvent('now', body), () => {});
+		if (!received) await request('overview').then(body => onEvent('overview', body), () => {});
 	}
 }
 
 function onEvent(kind, body) {
-	if (kind === 'now') setOverview(body);
+	if (kind === 'overview') setOverview(body);
 	else if (kind === 'decision' && body.key === view.key) view.stale = true;
 	scheduleRefresh();
 }

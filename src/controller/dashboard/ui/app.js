@@ -150,7 +150,7 @@ function moveSelection(direction) {
 
 function copySelectedCommand() {
 	const n = overview.alerts[selected], key = view.key ?? items[selected - overview.alerts.length]?.key;
-	copy(view.draw === viewOverview && n?.cmd || (key ? `regent explain ${parseKey(key).kind} ${key}` : 'regent status'));
+	copy(view.draw === viewOverview && n?.command || (key ? `regent explain ${parseKey(key).kind} ${key}` : 'regent status'));
 }
 
 async function focusFilter() {
@@ -240,7 +240,7 @@ async function init() {
 		const [body, identity] = await Promise.all([request('overview'), request('whoami').catch(() => ({}))]);
 		user = identity;
 		renderAccount();
-		onEvent('now', body);
+		onEvent('overview', body);
 		streamEvents();
 	} catch (e) {
 		if (e.status === 401 || e.status === 403) return promptForToken(e);

@@ -81,12 +81,12 @@ function addMetrics(lanes, data) {
 		if (/^(slow|rejected)_rate$/.test(name) && !rows.some(r => r[1])) continue;
 		lanes.metric(name, rows, findLimit(data, name), at ? rows.findLast(r => r[0] < at)?.[1] : series.current?.[name]);
 	}
-	if (forecast?.load) lanes.forecast(forecast.signal, rowsOf(forecast.load, forecast.expected ?? [], forecast.provide ?? []));
+	if (forecast?.load) lanes.forecast(forecast.signal, rowsOf(forecast.load, forecast.expected ?? [], forecast.provisioned ?? []));
 }
 
 function viewObject(data) {
 	const { key, at, to, series, explanation } = data, { forecast } = series, id = parseKey(key);
-	const span = selectedRange || fitRange(Math.min(series.known ?? to, at ?? to), FINE_RANGE);
+	const span = selectedRange || fitRange(Math.min(series.known_since ?? to, at ?? to), FINE_RANGE);
 	const from = data.from = to - span, rows = clipRows(series.steps, from, to), t = Math.min(to, Math.max(from, at ?? to));
 	const row = rows.findLast(r => r[0] <= t) ?? [], last = rows.at(-1) ?? [0, explanation.object?.state, explanation.object?.desired];
 	const alerts = overview.alerts.filter(n => n.key === key), [alert] = alerts, lanes = new Lanes(main.clientWidth, from, to);
@@ -96,7 +96,7 @@ function viewObject(data) {
 	const title = id.circuit ? `${id.name} is ${humanize(last[1] ?? 'in an unknown state')} in ${id.region}` :
 		last[2] == null ? `The size of ${id.name} is unknown` : `${id.name} has ${formatReplicas(last)} ${last[2] === 1 ? 'replica' : 'replicas'}`;
 	return html`<section class="head"><p class="key">${key}</p><h1 class="${alert && SEVERITY_TEXT[alert.severity]}">${alert && icon(alert.status)}${title}</h1>
-${alerts.map(a => html`<div class="problem"><b>${a.since && `Since ${formatTime(a.since)}: `}${sentence(a.title)}</b> ${renderAdvice(a.text, a.remedy)}</div>`)}
+${alerts.map(a => html`<div class="problem"><b>${a.since && `Since ${formatTime(a.since)}: `}${sentence(a.summary)}</b> ${renderAdvice(a.cause, a.remedy)}</div>`)}
 <div class="commands">${commandButton(`regent explain ${id.kind} ${key}`)}${!explanation.object?.spec?.paused && renderActions(id, key, last[2] ?? 1, alerts.some(a => a.status === 'override'))}</div></section>
 <div class="toolbar">${Object.keys(RANGES).map(s => html`<button data-span="${s}" aria-pressed="${+s === span}">${formatRange(s)}</button>`)}
 <button data-go="-1">← previous decision</button><button data-go="1">next →</button>
@@ -116,10 +116,10 @@ ${renderExplanation(id, t, row, data)}`;
 function renderAnnotations({ x, width, from, y }, key, region) {
 	const ends = [-99, -99];
 	return visibleAnnotations(from).filter(m => (m.key ? m.key === key : m.region === region)).map(m => {
-		const p = x(m.t), w = annotationLabel(m).length * 6.6, left = Math.max(0, Math.min(p - 5, width - w)), row = ends[0] < left ? 0 : 1;
+		const p = x(m.time), w = annotationLabel(m).length * 6.6, left = Math.max(0, Math.min(p - 5, width - w)), row = ends[0] < left ? 0 : 1;
 		const fits = ends[row] < left;
 		if (fits) ends[row] = left + w;
-		return html`<g><title>${formatClock(m.t, 1)} ${m.short}: ${m.user} ${m.text}</title>
+		return html`<g><title>${formatClock(m.time, 1)} ${m.label}: ${m.user} ${m.note}</title>
 <line class="annotation" x1="${px(p)}" x2="${px(p)}" y1="${16 + row * 16}" y2="${y}"/><text x="${px(left)}" y="${12 + row * 16}">${fits && annotationLabel(m)}</text></g>`;
 	});
 }
@@ -171,7 +171,7 @@ function lastChange(id, { time: ns, before, desired, reason, version, status }) 
 }
 
 function renderInput({ input, explanation: rules }, explanation, data) {
-	const conditions = Object.values((Array.isArray(rules) ? null : rules) ?? explanation.reason ?? {}).join('\n');
+	const conditions = Object.values((Array.isArray(rules) ? null : rules) ?? explanation.explanation ?? {}).join('\n');
 	const more = (title, value) => value && html`<details><summary>${title}</summary><pre>${JSON.stringify(value, null, 2)}</pre></details>`;
 	const limit = name => { const [label, l] = findLimit(data, name); return l != null && `${label} ${formatMetric(name, l)}`; };
 	const status = input?.metric_status ?? {}, metrics = Object.keys({ ...input?.metrics, ...status }).map(name => [name, input.metrics?.[name]]);

@@ -9,8 +9,8 @@ let axisRange = SPARKLINE_RANGE; /* Range of the time axis; shorter for a new cl
 
 const axisStart = () => serverTime() - axisRange;
 const axisPercent = t => Math.max(0, Math.min(100, (t - axisStart()) / axisRange * 100)).toFixed(2);
-const visibleAnnotations = (from = axisStart()) => overview.annotations.filter(m => m.t > from).sort((a, b) => a.t - b.t);
-const annotationLabel = mark => `${ANNOTATION_SYMBOLS[mark.kind] ?? '◆'} ${mark.short}`;
+const visibleAnnotations = (from = axisStart()) => overview.annotations.filter(m => m.time > from).sort((a, b) => a.time - b.time);
+const annotationLabel = mark => `${ANNOTATION_SYMBOLS[mark.kind] ?? '◆'} ${mark.label}`;
 
 /* Draws the time ticks, and as many annotation labels as fit, newest first. */
 function renderAxis() {
@@ -19,7 +19,7 @@ function renderAxis() {
 	for (const t of timeTicks(axisStart(), serverTime() - axisRange / 30, every))
 		hours.push(html`<text class="anchor-middle" x="${axisPercent(t)}%" y="30">${formatClock(t, axisRange < 600)}</text>`);
 	for (const m of visibleAnnotations().toReversed()) {
-		const w = annotationLabel(m).length * 6.4, x = axisPercent(m.t) / 100 * width, left = Math.min(x - 4, right - w);
+		const w = annotationLabel(m).length * 6.4, x = axisPercent(m.time) / 100 * width, left = Math.min(x - 4, right - w);
 		if (left < 0 || left < x - w + 4) continue;
 		names.push(html`<text x="${px(left)}" y="11">${annotationLabel(m)}</text>`);
 		right = left - 10;
@@ -31,11 +31,11 @@ function renderAxis() {
 function renderAlert(alert, i) {
 	const to = alert.key?.endsWith('/*') ? '#/' : alert.key ? '#/' + alert.key : alert.region ? '#/policies/' + alert.region :
 		alert.agent || /^agent/.test(alert.type) ? '#/agents' : alert.status === 'missing' ? '#/cluster' : '';
-	const title = alert.title + (alert.until ? ` until ${formatTime(alert.until)}.` : '.');
+	const title = alert.summary + (alert.until ? ` until ${formatTime(alert.until)}.` : '.');
 	return html`<li data-n="${i}" class="${i === selected && 'selected'}">
 <div class="status ${SEVERITY_TEXT[alert.severity]}">${icon(alert.status)}<span>${alert.status}<small>${alert.since && formatDuration(serverTime() - alert.since)}</small></span></div>
 <div class="message">${to ? html`<a href="${to}">${title}</a>` : html`<b>${title}</b>`}
-${renderAdvice(alert.text, alert.remedy, alert.cmd)}</div></li>`;
+${renderAdvice(alert.cause, alert.remedy, alert.command)}</div></li>`;
 }
 
 /* Renders the overall health, and as the headline the most severe problem. */
@@ -44,10 +44,10 @@ function renderSummary() {
 	const first = alerts.find(a => a.severity < 2), since = first?.since ?? overview.healthy_since;
 	const sum = field => overview.groups.reduce((n, g) => n + g[field], 0), targets = sum('targets'), circuits = sum('circuits');
 	const headline = health === 'healthy' ? html`${icon('ok', 'observed')}All systems healthy` :
-		html`${icon(first?.status ?? 'noresult')}${first?.title ?? 'Waiting for the first evaluation'}`;
+		html`${icon(first?.status ?? 'noresult')}${first?.summary ?? 'Waiting for the first evaluation'}`;
 	return html`<section class="head"><h1 class="${SEVERITY_TEXT[first?.severity]}">${headline}</h1>
 <p><b>Health: ${health}${since && ` since ${formatTime(since)}`}.</b>
-${first && `${overview.more ? 'At least ' : ''}${pluralize(count(0), 'critical problem')} and ${pluralize(count(1), 'warning')}.`}
+${first && `${overview.problems_omitted ? 'At least ' : ''}${pluralize(count(0), 'critical problem')} and ${pluralize(count(1), 'warning')}.`}
 ${overview.leader > 0 && `${pluralize(targets, 'target')} and ${pluralize(circuits, 'circuit')}; ${overview.reporting ?? 0} of ${pluralize(overview.agents ?? 0, 'agent')} reporting.`}</p>
 ${overview.leader > 0 && !targets && !circuits && html`<p>No targets or circuits yet. Start with a policy, a target and a circuit:</p>
 <div class="commands">${['bundle push DIR --region REGION', 'target put --help', 'circuit put --help'].map(c => commandButton('regent ' + c))}</div>`}
@@ -57,12 +57,12 @@ ${overview.leader > 0 && !targets && !circuits && html`<p>No targets or circuits
 const modes = { all: 'all', alerting: 'with problems', targets: 'targets', circuits: 'circuits' };
 function viewOverview() {
 	return html`${renderSummary()}<ol class="alerts">${overview.alerts.map(renderAlert)}</ol>
-<p class="dim small">${overview.more > 0 && `${pluralize(overview.more, 'more problem')} not shown.`}</p>
+<p class="dim small">${overview.problems_omitted > 0 && `${pluralize(overview.problems_omitted, 'more problem')} not shown.`}</p>
 <div class="section tools"><h2>Targets and circuits</h2>
 <input id="filter" type="search" placeholder="Filter: eu checkout, override …" aria-label="Filter" value="${filter}">
 ${Object.entries(modes).map(([k, t]) => html`<button data-mode="${k}" aria-pressed="${mode === k}">${t}</button>`)}${legend()}</div>
 <div class="page"><svg class="annotations" aria-hidden="true"><line class="cursor" data-keep y1="44" y2="100%"/>
-${visibleAnnotations().map(m => html`<line x1="${axisPercent(m.t)}%" x2="${axisPercent(m.t)}%" y1="44" y2="100%"/>`)}</svg>
+${visibleAnnotations().map(m => html`<line x1="${axisPercent(m.time)}%" x2="${axisPercent(m.time)}%" y1="44" y2="100%"/>`)}</svg>
 <div class="axis">${renderAxis()}</div><div class="rows" data-keep><div></div></div></div>`;
 }
 

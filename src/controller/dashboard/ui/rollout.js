@@ -11,24 +11,24 @@ function stepLength(rules, step) {
 	return duration == null ? undefined : [...String(duration).matchAll(/([\d.]+)([a-z]+)/g)].reduce((sum, [, n, unit]) => sum + n * UNIT_SECONDS[unit], 0);
 }
 
-function isInProgress(rollout) { return rollout?.phase === 'going' || rollout?.phase === 'waiting'; }
+function isInProgress(rollout) { return rollout?.phase === 'in_progress' || rollout?.phase === 'waiting'; }
 
 /* Returns the completed steps and the current one, each with the `status` to show. */
 function listSteps(rollout) {
-	const { passed = [], state, watch_until, compared } = rollout;
-	const status = { promoted: watch_until ? 'running' : compared?.seconds ? 'passed' : '', rolled_back: 'failed' }[state] ?? state;
-	return [...passed.map(s => ({ ...s, status: (s.verdict ?? 'pending') === 'pending' ? 'ended' : s.verdict, advancedBy: s.user })),
+	const { completed_steps = [], state, watch_until, comparison } = rollout;
+	const status = { promoted: watch_until ? 'running' : comparison?.seconds ? 'passed' : '', rolled_back: 'failed' }[state] ?? state;
+	return [...completed_steps.map(s => ({ ...s, status: (s.verdict ?? 'pending') === 'pending' ? 'ended' : s.verdict, advancedBy: s.user })),
 		{ ...rollout, status }].filter(s => s.status);
 }
 
 function renderSteps(rollout) {
 	const steps = listSteps(rollout), names = Object.keys(STEP_TITLES);
 	return html`<ol class="rollout-steps">${names.map((name, i) => html`<li aria-current="${name === rollout.step ? 'step' : 'false'}"><b>${STEP_TITLES[name]}</b>
-${verdictTag(steps.findLast(s => s.step === name)?.status ?? (i <= names.indexOf(rollout.step) || stepLength(rollout.release, name) === 0 ? 'skipped' : 'not started'))}`)}</ol>`;
+${verdictTag(steps.findLast(s => s.step === name)?.status ?? (i <= names.indexOf(rollout.step) || stepLength(rollout.rules, name) === 0 ? 'skipped' : 'not started'))}`)}</ol>`;
 }
 
 function describeRollout(rollout) {
-	const { step, state, watch_until } = rollout, reason = rollout.reason ?? rollout.compared?.waiting_for;
+	const { step, state, watch_until } = rollout, reason = rollout.reason ?? rollout.comparison?.waiting_for;
 	const activity = { replay: 'is being backtested on recent history', shadow: 'is running in shadow: it is evaluated, but its results are not applied',
 		canary: 'is running as a canary on a subset of the objects' }[step];
 	if (state === 'promoted') return `was promoted.${watch_until ? ` A regression rolls it back until ${formatTime(watch_until / 1e9)}.` : ''}`;
@@ -37,8 +37,8 @@ function describeRollout(rollout) {
 		`${step === 'all' ? 'was rolled back after promotion' : 'stopped at ' + step}: ${reason}.`;
 }
 
-function describeNextStep({ step, release: rules, compared }) {
-	const left = stepLength(rules, step) - (compared?.seconds ?? 0);
+function describeNextStep({ step, rules, comparison }) {
+	const left = stepLength(rules, step) - (comparison?.seconds ?? 0);
 	return step !== 'replay' && left > 0 ?
 		`If this step passes, it becomes ${step === 'shadow' && stepLength(rules, 'canary') !== 0 ? 'a canary' : 'active'} in ${formatDuration(left)}.` : '';
 }
@@ -46,8 +46,8 @@ function describeNextStep({ step, release: rules, compared }) {
 /* Renders the rollout's status for the page header. The buttons carry the version, so they cannot act on a newer rollout. */
 function viewRollout(region, rollout) {
 	if (!rollout) return null;
-	const { version, approved_by, release } = rollout, restored = Object.entries(rollout.restored ?? {});
-	const canary = release?.canary_objects ?? (release?.canary_labels ? [JSON.stringify(release.canary_labels)] : rollout.canary ?? []);
+	const { version, approved_by, rules } = rollout, restored = Object.entries(rollout.restored ?? {});
+	const canary = rules?.canary_objects ?? (rules?.canary_labels ? [JSON.stringify(rules.canary_labels)] : rollout.canary ?? []);
 	const shorten = list => list.slice(0, 10).join(', ') + (list.length > 10 ? ` and ${list.length - 10} more` : '');
 	const names = rollout.rolled_back ? ['abort'] : approved_by ? ['promote', 'abort'] : ['approve', 'promote', 'abort'];
 	return html`<p><b>Version ${version}</b> ${describeRollout(rollout)}</p>${renderSteps(rollout)}
@@ -86,7 +86,7 @@ function comparisonChart(periods, version, activeVersion) {
 <text y="10">total proposed replicas (peak ${Math.round(top)})</text><text y="112">share of differing decisions</text>
 <svg viewBox="0 0 100 156" preserveAspectRatio="none"><path class="grid" d="M0 96H100"/>
 ${[['desired', 1], ['proposed', 2]].map(([cls, column]) => html`<path class="${cls}" d="${linePath(stepSegments(rows, column, share, y, to))}"/>`)}
-${periods.map(p => { const h = .5 + 20 * p.differ / (p.targets || 1);
+${periods.map(p => { const h = .5 + 20 * p.differing / (p.targets || 1);
 		return html`<rect class="fill-policy" x="${px(share(p.from))}" width="${px((share(p.to) - share(p.from)) * .85)}" y="${px(138 - h)}" height="${px(h)}"/>`; })}</svg>
 ${hours.map(t => html`<text class="${t > from && 'anchor-middle'}" x="${x(t)}" y="153">${formatClock(t)}</text>`)}</svg>
 <div class="legend"><span><svg><path class="desired" d="M0 6H22"/></svg>version ${activeVersion}</span>
@@ -105,14 +105,14 @@ function outcomeRow([title, { verdict, before, during }]) {
 }
 
 /* Renders the verdict and the evidence of one rollout step. */
-function renderStepResult({ step, status, reason, advancedBy, note, compared: c = {} }, version, baseline) {
-	const periods = (c.periods ?? []).map(([from, to, ticks, targets, differ, current, candidate]) => ({ from, to, ticks, targets, differ, current, candidate }));
+function renderStepResult({ step, status, reason, advancedBy, note, comparison: c = {} }, version, baseline) {
+	const periods = (c.periods ?? []).map(([from, to, ticks, targets, differing, current, candidate]) => ({ from, to, ticks, targets, differing, current, candidate }));
 	const outcomes = [['new version', c.canary], ['other objects', c.control], ...(c.outcomes ?? []).map(o => [objectLink(o), o])].filter(o => o[1]);
 	return html`<section class="analysis"><h2>${STEP_TITLES[step]} ${verdictTag(status)}</h2><p>${reason ?? c.summary}</p>
 ${c.waiting_for && !reason && html`<p class="warn">Missing evidence: ${c.waiting_for}</p>`}${advancedBy && html`<p>Advanced by ${advancedBy}: ${note}</p>`}
 ${c.objects > 0 && html`<p class="dim">Objects: ${c.objects} compared, ${c.with_traffic ?? 0} with traffic, ${c.changed ?? 0} treated differently</p>`}
-${evidenceTable(['replay', 'current', 'candidate'], Object.entries(c.replay ?? {}).map(([name, s]) => [name, ...[s.now, s.then].map(v => formatFigure(v, '', 100, 100))]))}
-${evidenceTable(['differences', 'verdict', 'ticks', 'largest'], c.divergences?.map(d => [objectLink(d), verdictTag(d.verdict), d.times, d.summary]))}
+${evidenceTable(['replay', 'current', 'candidate'], Object.entries(c.replay ?? {}).map(([name, s]) => [name, ...[s.current, s.candidate].map(v => formatFigure(v, '', 100, 100))]))}
+${evidenceTable(['differences', 'verdict', 'ticks', 'largest'], c.divergences?.map(d => [objectLink(d), verdictTag(d.verdict), d.ticks, d.summary]))}
 ${evidenceTable(['stress tests', 'verdict', 'scenario', 'result'], c.stress?.map(s => [objectLink(s), verdictTag(s.verdict), s.scenario, s.summary]))}
 ${evidenceTable(['outcomes', 'verdict', 'calls', 'errors', 'rejected', 'p50', 'p99'], outcomes.map(outcomeRow))}
 ${periods.length > 1 && [renderPeriods(periods, baseline), comparisonChart(periods, version, baseline)]}</section>`;

@@ -65,12 +65,10 @@ static const bool is_override[STATE__COMMAND_COUNT] = {
 #define COMMAND(ident, name, audited, description) [STATE_##ident] = false
 #define IS_OVERRIDE || true
 #define ARG(name, type, need, description)
-#define ARG_AS(name, key, type, need, description)
 #define END ,
 #include "storage/state/command.def"
 #undef COMMAND
 #undef ARG
-#undef ARG_AS
 #undef END
 };
 
@@ -239,7 +237,7 @@ oldest_get(struct apply *a, const struct account *account, struct record *ret)
 static bool
 is_automatic(const struct state_command *c)
 {
-	struct args_put_data put; /* put_bundle has the same `pull` argument */
+	struct args_put_data put; /* put_bundle has the same `source_revision` argument */
 	struct args_turn_rollout turn;
 	struct args_delete_agent expiry;
 
@@ -267,7 +265,7 @@ account_of(struct apply *a, const struct state_command *c)
 	struct str space;
 
 	args_common_read(c->args, &common);
-	space = common.key.len != 0 ? state_path_scope(common.key).space : common.space;
+	space = common.key.len != 0 ? state_path_scope(common.key).space : common.namespace;
 	if (common.region.len != 0)
 		account.region = common.region;
 	else if (common.key.len != 0 && state_key_parse(common.key, &key, NULL) == OK)

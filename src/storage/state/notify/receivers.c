@@ -48,7 +48,7 @@ apply_put_receiver(struct apply *a, const struct state_command *c, struct value 
 	row = value_merge(a->arena, c->args, wire_object(a->arena, (struct wire_field[]){
 	    { "created", wire_u64(a->arena, old.created != 0 ? old.created : a->revision) },
 	    { "revision", wire_u64(a->arena, a->revision) },
-	    { "by", value_string(a->principal) },
+	    { "user", value_string(a->principal) },
 	    { "time", value_int(a->time) },
 	    { NULL, VALUE_UNDEF } }));
 	e = row_put(a->txn, STORE_RECEIVER, &key, row, a->diag);

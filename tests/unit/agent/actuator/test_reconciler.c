@@ -22,7 +22,7 @@ the_hook_gets_the_decision(void **state)
 	assert_true(str_eq_c(wire_str_or(items[0], "reason", STR("")), "busy"));
 	assert_int_equal(wire_u64_or(items[0], "desired", 0), 7);
 	assert_int_equal(wire_u64_or(items[0], "revision", 0), 4);
-	assert_int_equal(wire_u64_or(items[0], "generation", 0), 1);
+	assert_int_equal(wire_u64_or(items[0], "timeline", 0), 1);
 	assert_false(value_defined(wire_get(items[0], "previous")));
 	/* The desired count must not be presented as observed. */
 	assert_false(value_defined(wire_get(items[0], "observed")));
@@ -233,7 +233,7 @@ previous_holders_run_is_not_repeated(void **state)
 
 	UNUSED(state);
 	begin(&fixture, "true");
-	lease(&fixture, 4, 7, "a1", 20, ",\"done\":{\"revision\":4,"
+	lease(&fixture, 4, 7, "a1", 20, ",\"last_actuation\":{\"revision\":4,"
 	    "\"desired\":7,\"agent\":\"a2\",\"token\":9}");
 	confirm(&fixture, 20, 0);
 	fixture_run_for(&fixture, 300);
@@ -294,7 +294,7 @@ regained_lease_waits_for_running_command(void **state)
 	wanted = 1;
 	fixture_run_until(&fixture, has_wanted_runs);
 	lease(&fixture, 4, 7, "a2", 21, "");
-	lease(&fixture, 5, 7, "a1", 22, ",\"done\":{\"revision\":4,"
+	lease(&fixture, 5, 7, "a1", 22, ",\"last_actuation\":{\"revision\":4,"
 	    "\"desired\":7,\"agent\":\"a2\",\"token\":21}");
 	confirm(&fixture, 22, 0);
 	/* The count is unchanged, but another holder may have scaled the target
@@ -552,12 +552,12 @@ new_holder_corrects_drift_under_new_revision(void **state)
 
 	UNUSED(state);
 	begin_pool(&fixture, 2);
-	lease(&fixture, 4, 7, "a1", 20, ",\"done\":{\"revision\":4,"
+	lease(&fixture, 4, 7, "a1", 20, ",\"last_actuation\":{\"revision\":4,"
 	    "\"desired\":7,\"agent\":\"a2\",\"token\":9}");
 	confirm(&fixture, 20, 0);
 	fixture_run_until(&fixture, claim_reports_drift);
 	assert_int_equal(runs(&fixture, items), 0);
-	lease(&fixture, 30, 7, "a1", 20, ",\"done\":{\"revision\":4,"
+	lease(&fixture, 30, 7, "a1", 20, ",\"last_actuation\":{\"revision\":4,"
 	    "\"desired\":7,\"agent\":\"a2\",\"token\":9}");
 	confirm(&fixture, 20, 0);
 	wait_runs(&fixture, 1, items);
@@ -570,7 +570,7 @@ static void
 override_with_applied_count_runs_once(void **state)
 {
 	static const char override_row[] = "[{\"kind\":\"target\",\"key\":\"" KEY
-	    "\",\"value\":{\"desired\":7,\"revision\":%d,\"pin\":{"
+	    "\",\"value\":{\"desired\":7,\"revision\":%d,\"override\":{"
 	    "\"kind\":\"set\",\"replicas\":7},\"changed\":{\"revision\":5},"
 	    "\"spec\":{\"actuator\":{\"agent\":\"a1\"}}}}]";
 	struct fixture fixture;

@@ -413,7 +413,7 @@ oversized_documents_disable_policy(void **state)
 	assert_body_contains(&test, "the circuit is open");
 	status = bundle_cache_status(test.fixture.bundles, arena);
 	assert_false(wire_bool_or(status, "ready", true));
-	assert_true(str_find(wire_str_or(status, "why", STR("")),
+	assert_true(str_find(wire_str_or(status, "reason", STR("")),
 	    STR("more than 16777216"), 0) >= 0);
 	/* The policy is enabled again once the documents fit. */
 	publish_rows(&test, data_row(&test, "big", "2"));

@@ -96,7 +96,7 @@ override_takes_precedence(void **state)
 	assert_false(check(&fixture, 0).allow);
 	assert_int_equal(check(&fixture, 0).retry_after_ms, 0);
 	fixture_set_state(&fixture, 4, row(&fixture, "\"mode\":\"forced_open\","
-	    "\"forced\":{\"until\":5000000000}"));
+	    "\"override\":{\"until\":5000000000}"));
 	assert_int_equal(check(&fixture, S(3)).retry_after_ms, 2000);
 	fixture_stop(&fixture);
 }
@@ -369,7 +369,7 @@ open_state_expires_after_disconnect_grace(void **state)
 	assert_false(check(&fixture, S(1000)).allow);
 	/* A timed override expires after the grace period. */
 	fixture_set_state(&fixture, 4, row(&fixture, "\"mode\":\"forced_open\","
-	    "\"forced\":{\"until\":2000000000000}"));
+	    "\"override\":{\"until\":2000000000000}"));
 	assert_false(check(&fixture, S(2000) + 300 * NS_PER_MS).allow);
 	assert_true(check(&fixture, S(2000) + 301 * NS_PER_MS).allow);
 	fixture_stop(&fixture);

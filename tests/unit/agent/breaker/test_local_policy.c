@@ -172,7 +172,7 @@ policy_runs_only_when_closed_with_enough_calls(void **state)
 	run_second(&test, 19, 19); /* BREAKER_QUORUM_VOLUME is 20. */
 	fixture_run_for(&test.fixture, 50);
 	assert_false(has_verdict(&test.fixture));
-	assert_non_null(strstr(status(&test), "\"decided_by\":\"nothing\""));
+	assert_non_null(strstr(status(&test), "\"decided_by\":\"none\""));
 	run_second(&test, 1, 1);
 	fixture_run_until(&test.fixture, has_verdict);
 	assert_non_null(strstr(status(&test), "\"state\":\"open\""));

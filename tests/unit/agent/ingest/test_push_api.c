@@ -268,13 +268,13 @@ gauges_are_checked_and_counted(void **state)
 	    STR("{\"target\":\"" TARGET "\",\"replicas\":5}"), 100 * NS_PER_S,
 	    &response, &diag), OK);
 	assert_int_equal(wire_u64_or(response, "dropped", 0), 1);
-	assert_true(value_defined(wire_get(response, "why")));
+	assert_true(value_defined(wire_get(response, "reason")));
 	/* The other fields of such a signal are accepted. */
 	assert_int_equal(push_api_handle_signals(fixture.ingest, fixture.arena, STR(""),
 	    STR("{\"target\":\"" TARGET "\",\"replicas\":5,\"cpu\":0.25}"),
 	    102 * NS_PER_S, &response, &diag), OK);
 	assert_int_equal(wire_u64_or(response, "accepted", 0), 1);
-	assert_true(value_defined(wire_get(response, "why")));
+	assert_true(value_defined(wire_get(response, "reason")));
 	bucket =
 	    buckets_flush(fixture.buckets, fixture.arena, 103).items[0];
 	assert_true(value_to_double(wire_get(bucket, "cpu")) == 0.25);

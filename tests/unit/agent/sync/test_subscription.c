@@ -443,10 +443,10 @@ has_diagnosis(struct fixture *fixture)
 {
 	struct value tried = wire_get(agent_sync_status(fixture->sync,
 					  fixture->arena),
-	    "tried");
+	    "connection_errors");
 
 	return tried.tag == VALUE_ARRAY && tried.len == 1 &&
-	    wire_str_or(tried.items[0], "why", STR("")).len != 0;
+	    wire_str_or(tried.items[0], "reason", STR("")).len != 0;
 }
 
 static bool
@@ -454,7 +454,7 @@ has_no_diagnosis(struct fixture *fixture)
 {
 	return !value_defined(wire_get(agent_sync_status(fixture->sync,
 					   fixture->arena),
-	    "tried"));
+	    "connection_errors"));
 }
 
 static void
@@ -514,7 +514,7 @@ has_duplicate_id(struct fixture *fixture)
 {
 	return value_defined(wire_get(agent_sync_status(fixture->sync,
 					  fixture->arena),
-	    "twin"));
+	    "duplicate_id"));
 }
 
 static bool

@@ -61,7 +61,7 @@ static void
 absent_or_mistyped_field_reads_as_fallback(void **state)
 {
 	static const char odd[] = "{\"tick\": \"x\", \"desired\": -1,"
-	    "\"pin\": 3, \"spec\": null, \"version\": null, \"key\": 5,"
+	    "\"override\": 3, \"spec\": null, \"version\": null, \"key\": 5,"
 	    "\"memory\": null}";
 	static const char *const texts[] = { "{}", "null", "7", odd };
 
@@ -103,7 +103,7 @@ encoded_row_uses_decoder_keys(void **state)
 	struct row_circuit c;
 
 	UNUSED(state);
-	assert_json(row, "{\"forced\":{\"by\":\"ann\"},\"opens\":0,"
+	assert_json(row, "{\"opens\":0,\"override\":{\"user\":\"ann\"},"
 	    "\"state\":\"open\"}");
 	row_circuit_read(row, &c);
 	assert_int_equal(c.state, ROW_OPEN);
@@ -114,7 +114,7 @@ static void
 rewrite_preserves_unknown_fields(void **state)
 {
 	struct value was = json("{\"desired\": 3, \"later\": [1],"
-	    "\"pin\": {}, \"reason\": \"x\"}");
+	    "\"override\": {}, \"reason\": \"x\"}");
 
 	UNUSED(state);
 	assert_json(ROW_REWRITE(arena, was, target, .override = VALUE_NIL,

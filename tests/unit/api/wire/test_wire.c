@@ -55,9 +55,8 @@ message_round_trips(void **state)
 	buf_fini(&out);
 }
 
-/* Older versions know some fields by other keys. */
 static void
-fields_use_their_wire_keys(void **state)
+field_keys_are_the_member_names(void **state)
 {
 	struct value fields = wire_object(arena, WIRE_FIELDS(catch_up,
 	    .agent = value_string(STR("a1")), .timeline = value_int(4),
@@ -67,14 +66,14 @@ fields_use_their_wire_keys(void **state)
 
 	UNUSED(state);
 	assert_true(value_eq(fields,
-	    json("{\"agent\":\"a1\",\"generation\":4,\"revision\":0}")));
+	    json("{\"agent\":\"a1\",\"timeline\":4,\"revision\":0}")));
 	wire_catch_up_read(fields, &decoded);
 	assert_int_equal(decoded.timeline, 4);
 	assert_int_equal(wire_encode_fields(WIRE_ENROLLED, WIRE_FIELDS(enrolled,
 	    .code = value_string(STR("OK")), .cluster = value_string(STR("c")),
 	    .member = value_int(1), .timeline = value_int(4)), STR(""), &out,
 	    &diag), OK);
-	assert_true(str_find(buf_str(&out), STR("node"), 0) >= 0);
+	assert_true(str_find(buf_str(&out), STR("member"), 0) >= 0);
 	buf_fini(&out);
 }
 
@@ -267,7 +266,7 @@ main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(message_round_trips),
 		cmocka_unit_test(
-		    fields_use_their_wire_keys),
+		    field_keys_are_the_member_names),
 		cmocka_unit_test(every_message_type_encodes),
 		cmocka_unit_test(invalid_field_is_named_in_error),
 		cmocka_unit_test(malformed_bytes_are_refused),

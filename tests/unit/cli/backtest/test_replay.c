@@ -141,7 +141,7 @@ replay_both(struct arena *arena, unsigned width_s, const char *before, const cha
 	assert_int_equal(
 	    backtest_add_history(candidate,
 		json(arena,
-		    "{\"minute\": {\"region\": \"eu\", \"tick\": 1, "
+		    "{\"checkpoint\": {\"region\": \"eu\", \"tick\": 1, "
 		    "\"observed\": {\"" KEY "\": [4, 4]}}}"),
 		&diag),
 	    OK);
@@ -182,7 +182,7 @@ replay_both(struct arena *arena, unsigned width_s, const char *before, const cha
 	"; t < " #to_s " }"
 #define ON_ERRORS OPENS "input.metrics.error_rate > 0.5\n"
 #define PEAK SCALING "4 if " BETWEEN(800, 1020) " else := 2"
-#define RULES "\"release\": {}"
+#define RULES "\"rules\": {}"
 
 static struct backtest *
 replay(struct arena *arena, unsigned width_s, const char *rules)
@@ -302,7 +302,7 @@ equal_results_are_not_a_divergence(void **state)
 		for (uint32_t k = 0; k < result.comparison.replay.len; k++) {
 			struct value pair = result.comparison.replay.pairs[k].val;
 
-			assert_true(value_eq(wire_get(pair, "now"), wire_get(pair, "then")));
+			assert_true(value_eq(wire_get(pair, "current"), wire_get(pair, "candidate")));
 		}
 	}
 	arena_free(arena);
@@ -400,7 +400,7 @@ live_ten(struct live *live, int64_t begin_s)
 	live->tick.tick_ns = (begin_s + WINDOW_INTERVAL_S) * NS_PER_S;
 	add_history(live,
 	    arena_printf(live->arena,
-		"{\"minute\": {\"region\": \"eu\", \"tick\": %lld, "
+		"{\"checkpoint\": {\"region\": \"eu\", \"tick\": %lld, "
 		"\"observed\": {\"" KEY "\": [%u, %u]}}}",
 		(long long)live->tick.tick_ns, live->desired, live->desired));
 	pipeline_target(&live->tick, live->row,
@@ -479,15 +479,15 @@ conditions_are_evaluated_over_totals(void **state)
 	} cases[] = {
 		{ "reversals > 5", 0 },
 		{ "reversals>=5", 1 },
-		{ "replica_hours > 1.2 * now", 1 },
-		{ "replica_hours > 1.4 * now", 0 },
-		{ "reversals > 5 or replica_hours > 1.2 * now", 1 },
-		{ "reversals > 5 and replica_hours > 1.2 * now", 0 },
-		{ "(changes + 1) * 2 != now", 1 },
-		{ "circuits_opened > now", 0 },
+		{ "replica_hours > 1.2 * baseline", 1 },
+		{ "replica_hours > 1.4 * baseline", 0 },
+		{ "reversals > 5 or replica_hours > 1.2 * baseline", 1 },
+		{ "reversals > 5 and replica_hours > 1.2 * baseline", 0 },
+		{ "(changes + 1) * 2 != baseline", 1 },
+		{ "circuits_opened > baseline", 0 },
 		{ "reversal > 5", -1 },
 		{ "reversals", -1 },
-		{ "now > 5", -1 },
+		{ "baseline > 5", -1 },
 		{ "reversals > > 5", -1 },
 		{ "reversals > 5 or", -1 },
 		{ "reversals > 5 } fails if { 1 < 2", -1 },

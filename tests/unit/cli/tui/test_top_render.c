@@ -41,7 +41,7 @@ target_row_shows_observed_desired_and_max(void **state)
 {
 	static const char *const web =
 	    "{\"key\":\"eu/shop/deployment/web\","
-	    "\"circuit\":false,\"needs\":\"stuck\",\"desired\":6,\"observed\":4,"
+	    "\"circuit\":false,\"alert\":\"stuck\",\"desired\":6,\"observed\":4,"
 	    "\"max\":9,\"decided\":[1797916647,4,6],\"reason\":\"p99 is high\"}";
 
 	UNUSED(state);
@@ -55,9 +55,9 @@ static void
 circuit_row_shows_error_rate_and_override(void **state)
 {
 	UNUSED(state);
-	assert_row("{\"key\":\"eu/shop/circuit/pay\",\"circuit\":true,\"needs\":"
+	assert_row("{\"key\":\"eu/shop/circuit/pay\",\"circuit\":true,\"alert\":"
 	      "\"override\",\"state\":\"open\",\"current\":{\"error_rate\":"
-	      "0.12},\"reason\":\"none\",\"held\":{\"by\":\"ann\","
+	      "0.12},\"reason\":\"none\",\"override\":{\"user\":\"ann\","
 	      "\"note\":\"a bank holiday\",\"until\":1797916647}}",
 	    90, SCREEN_OVERRIDE,
 	    "=eu/shop/circuit/pay                  open 12%                "
@@ -70,9 +70,9 @@ status_line_counts_members_agents_and_alerts(void **state)
 	UNUSED(state);
 	buf_clear(&out);
 	screen_write_status(
-	    json("{\"leader\":2,\"members\":3,\"away\":1,"
-		 "\"agents\":12,\"reporting\":11,\"needs\":[{\"level\":1},"
-		 "{\"level\":2}],\"more\":4}"),
+	    json("{\"leader\":2,\"members\":3,\"members_down\":1,"
+		 "\"agents\":12,\"reporting\":11,\"alerts\":[{\"severity\":1},"
+		 "{\"severity\":2}],\"problems_omitted\":4}"),
 	    &out);
 	assert_string_equal(buf_cstr(&out),
 	    "leader 2, 2/3 members up, 11/12 agents reporting, alerts: 5");

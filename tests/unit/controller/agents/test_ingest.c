@@ -91,8 +91,8 @@ send_report(struct env *w, const char *reason)
 	struct wire_message message = { .type = WIRE_REPORT, .fields = json(
 		w->f, "{\"agent\":\"a%llu\",\"region\":\"eu\",\"epoch\":1,"
 		"\"seq\":%llu,\"time\":%lld,\"buckets\":[{\"key\":\"" WEB "\","
-		"\"start\":%lld,\"requests\":1}],\"own\":[{\"key\":\"" WEB "\","
-		"\"why\":\"%s\"}]}", seq / 256, seq,
+		"\"start\":%lld,\"requests\":1}],\"local_breakers\":[{\"key\":\"" WEB "\","
+		"\"reason\":\"%s\"}]}", seq / 256, seq,
 		now_s * NS_PER_S, now_s - 1, reason) };
 	struct buf bytes = { 0 };
 	struct diag diag = { 0 };
@@ -110,7 +110,7 @@ last_reason(struct env *w)
 	struct value list = local_breakers_get(w->server.registry, w->arena,
 	    STR(WEB));
 
-	return list.len == 0 ? STR("") : wire_str_or(list.items[0], "why",
+	return list.len == 0 ? STR("") : wire_str_or(list.items[0], "reason",
 	    STR(""));
 }
 

@@ -294,7 +294,7 @@ report_breakers(struct env *w, const char *agent, int64_t now_ns, const char *li
 {
 	struct wire_report report;
 
-	wire_report_read(json(w->arena, "{\"agent\":\"%s\",\"own\":%s}",
+	wire_report_read(json(w->arena, "{\"agent\":\"%s\",\"local_breakers\":%s}",
 	    agent, list), &report);
 	local_breakers_update(w->registry, &report, now_ns);
 }

@@ -332,7 +332,7 @@ only_a_changed_bundle_is_pushed(void **state)
 	commit_all();
 	assert_int_equal(active(), 1);
 	version = row_of(m.f, STATE_TABLE_VERSION, "eu/1");
-	assert_text(version, "by", "regentd@1");
+	assert_text(version, "user", "regentd@1");
 	assert_text(version, "from", "http://shop/b.tar.gz");
 	advance(60);
 	expect_headers("shop", "If-None-Match: \"1\"\n");

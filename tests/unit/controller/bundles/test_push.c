@@ -97,12 +97,12 @@ files_are_shown_unless_they_are_too_long(void **state)
 	log_apply_all();
 	expect_outcome(OK, NULL);
 	send_command(
-	    "{\"cmd\":\"board files\",\"args\":{\"region\":\"eu\",\"version\":1}}",
+	    "{\"cmd\":\"dashboard files\",\"args\":{\"region\":\"eu\",\"version\":1}}",
 	    STR(""));
 	run_jobs();
 	expect_outcome(OK, NULL);
 	send_command(
-	    "{\"cmd\":\"board files\",\"args\":{\"region\":\"eu\",\"version\":2}}",
+	    "{\"cmd\":\"dashboard files\",\"args\":{\"region\":\"eu\",\"version\":2}}",
 	    STR(""));
 	run_jobs();
 	expect_outcome(ERR_LIMIT, "too large to display");
@@ -117,7 +117,7 @@ unknown_region_is_rejected(void **state)
 	send_command(PUSH, bundle_with_padding("3", 0));
 	expect_outcome(ERR_REFUSED, "did you mean us? Use --create-region");
 	assert_int_equal(m.n_jobs, 0);
-	push_replicas("3", ",\"new_region\":true");
+	push_replicas("3", ",\"create_region\":true");
 	assert_int_equal(m.response.text.len, 0);
 	push_replicas("4", "");
 	expect_outcome(OK, "region eu has no target, circuit or agent yet");
@@ -136,7 +136,7 @@ unknown_region_is_rejected(void **state)
 static struct value
 without_finding(struct value difference)
 {
-	static const char *const names[] = { "key", "now", "then" };
+	static const char *const names[] = { "key", "current", "candidate" };
 
 	return wire_select_fields(m.f->arena, difference, names, ARRAY_LEN(names));
 }
@@ -146,14 +146,14 @@ static void
 expect_difference(const char *now, const char *then)
 {
 	struct value dry_run = value_get(m.response.result,
-	    value_string_c("trial"));
+	    value_string_c("dry_run"));
 	struct value differs = value_get(dry_run,
-	    value_string_c("differs"));
+	    value_string_c("differences"));
 
 	assert_int_equal(differs.len, 1);
 	assert_true(value_eq(without_finding(differs.items[0]), json(m.f,
-	    "{\"key\":\"eu/shop/deployment/web\",\"now\":\"%s\","
-	    "\"then\":\"%s\"}", now, then)));
+	    "{\"key\":\"eu/shop/deployment/web\",\"current\":\"%s\","
+	    "\"candidate\":\"%s\"}", now, then)));
 }
 
 static void
@@ -165,12 +165,12 @@ approved_differences_are_reported(void **state)
 	put_target(m.f, "eu/shop/deployment/web", 1, 9);
 	push_replicas("4", "");
 	assert_false(value_defined(value_get(m.response.result,
-	    value_string_c("trial"))));
+	    value_string_c("dry_run"))));
 	before = active();
 	push_replicas("6", "");
 	assert_false(value_defined(value_get(m.response.result,
-	    value_string_c("trial"))));
-	push_replicas("3", ",\"change\":40" APPROVED);
+	    value_string_c("dry_run"))));
+	push_replicas("3", ",\"max_change_percent\":40" APPROVED);
 	expect_difference("6", "3");
 	push_replicas("{\"web\": \"x\", \"pay\": 1}[input.deployment]", APPROVED);
 	expect_difference("3", "desired_replicas has type string; expected a number");
@@ -185,7 +185,7 @@ newly_undefined_result_is_reported(void **state)
 	push_replicas("input.metrics.load", "");
 	push_replicas("2 * input.metrics.load", "");
 	assert_false(value_defined(value_get(m.response.result,
-	    value_string_c("trial"))));
+	    value_string_c("dry_run"))));
 	push_replicas("3", "");
 	push_replicas("input.metrics.load", APPROVED);
 	expect_difference("3", "the policy returned no result");
@@ -198,17 +198,17 @@ careful_push_stops_at_a_difference(void **state)
 
 	UNUSED(state);
 	put_target(m.f, "eu/shop/deployment/web", 1, 9);
-	push_replicas("3", ",\"careful\":true");
+	push_replicas("3", ",\"stop_on_difference\":true");
 	before = active();
 	assert_true(before != 0);
-	push_replicas("9", ",\"careful\":true");
+	push_replicas("9", ",\"stop_on_difference\":true");
 	expect_difference("3", "9");
 	assert_int_equal(active(), before);
 	push_replicas("9", ",\"activate\":false");
 	assert_false(value_defined(value_get(m.response.result,
-	    value_string_c("trial"))));
+	    value_string_c("dry_run"))));
 	send_command("{\"cmd\":\"bundle activate\",\"args\":{\"region\":\"eu\","
-	    "\"version\":2,\"careful\":true}}", STR(""));
+	    "\"version\":2,\"stop_on_difference\":true}}", STR(""));
 	run_jobs();
 	log_apply_all();
 	expect_difference("3", "9");
@@ -229,7 +229,7 @@ careful_push_stops_at_a_difference(void **state)
 static struct value
 dry_run_field(const char *name)
 {
-	return value_get(value_get(m.response.result, value_string_c("trial")),
+	return value_get(value_get(m.response.result, value_string_c("dry_run")),
 	    value_string_c(name));
 }
 
@@ -244,12 +244,12 @@ differences_are_ranked_and_truncated(void **state)
 		    "eu/shop/deployment/t%d", i), 1, 9);
 	push_replicas("3", "");
 	push_replicas("object.get({\"t7\": \"x\"}, input.deployment, 9)", APPROVED);
-	assert_int_equal(dry_run_field("differs").len, 20);
-	first = value_get(dry_run_field("differs").items[0], value_string_c("key"));
+	assert_int_equal(dry_run_field("differences").len, 20);
+	first = value_get(dry_run_field("differences").items[0], value_string_c("key"));
 	assert_true(str_eq_c(value_str(first), "eu/shop/deployment/t7"));
 	assert_true(value_eq(dry_run_field("more"), value_int(5)));
-	assert_true(value_eq(dry_run_field("tried"), value_int(25)));
-	assert_true(value_eq(dry_run_field("left"), value_int(0)));
+	assert_true(value_eq(dry_run_field("evaluated"), value_int(25)));
+	assert_true(value_eq(dry_run_field("skipped"), value_int(0)));
 }
 
 /* Pushes a bundle with one circuit rule. */
@@ -290,12 +290,12 @@ dry_run_treats_circuits_as_closed(void **state)
 	put_circuit(m.f, "eu/shop/circuit/pay");
 	for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
 		push_circuit_rule(rows[i].rule);
-		assert_int_equal(value_defined(dry_run_field("differs")),
+		assert_int_equal(value_defined(dry_run_field("differences")),
 		    rows[i].now != NULL);
 		if (rows[i].now != NULL)
-			assert_true(value_eq(without_finding(dry_run_field("differs").items[0]),
+			assert_true(value_eq(without_finding(dry_run_field("differences").items[0]),
 			    json(m.f, "{\"key\":\"eu/shop/circuit/pay\","
-			    "\"now\":\"%s\",\"then\":\"%s\"}", rows[i].now,
+			    "\"current\":\"%s\",\"candidate\":\"%s\"}", rows[i].now,
 			    rows[i].then)));
 	}
 }
@@ -318,10 +318,10 @@ global_bundle_is_compared_only_where_it_applies(void **state)
 	run_jobs();
 	log_apply_all();
 	expect_outcome(OK, NULL);
-	assert_int_equal(dry_run_field("differs").len, 1);
-	assert_true(value_eq(dry_run_field("differs").items[0], json(m.f,
-	    "{\"key\":\"us/shop/deployment/web\",\"now\":\"4\","
-	    "\"then\":\"9\"}")));
+	assert_int_equal(dry_run_field("differences").len, 1);
+	assert_true(value_eq(dry_run_field("differences").items[0], json(m.f,
+	    "{\"key\":\"us/shop/deployment/web\",\"current\":\"4\","
+	    "\"candidate\":\"9\"}")));
 }
 
 /* Notes and rejections */
@@ -445,16 +445,16 @@ staged_push_waits_while_the_watch_suspects_harm(void **state)
 	UNUSED(state);
 	put_target(m.f, "eu/shop/deployment/web", 1, 40);
 	push_replicas("4", "");
-	push_replicas("3", ",\"release\":{\"replay\":0,\"shadow\":0,\"canary\":0}");
+	push_replicas("3", ",\"rules\":{\"replay\":0,\"shadow\":0,\"canary\":0}");
 	does(m.f, STATE_NOTE_ROLLOUT, json(m.f, "{\"region\":\"eu\",\"activation\":%llu,"
-	    "\"step\":\"all\",\"compared\":{\"outcomes\":[{\"key\":\"web\","
+	    "\"step\":\"all\",\"comparison\":{\"outcomes\":[{\"key\":\"web\","
 	    "\"metric\":\"error_rate\",\"verdict\":\"pending\"}]}}",
 	    (unsigned long long)m.response.revision));
-	send_command("{\"cmd\":\"bundle push\",\"args\":{\"region\":\"eu\",\"release\":{}}}",
+	send_command("{\"cmd\":\"bundle push\",\"args\":{\"region\":\"eu\",\"rules\":{}}}",
 	    bundle_with_padding("3", 0));
 	run_jobs();
 	expect_outcome(ERR_REFUSED, "error_rate of web");
-	push_replicas("4", ",\"release\":{},\"approve\":\"the fix\"");
+	push_replicas("4", ",\"rules\":{},\"approve\":\"the fix\"");
 }
 
 int

@@ -95,7 +95,7 @@ run_command(const char *cmd, const char *args)
 	return m.response.result;
 }
 
-/* Returns the value at a path of keys and array indexes, such as "needs/0/word". */
+/* Returns the value at a path of keys and array indexes, such as "alerts/0/status". */
 static struct value
 at(struct value v, const char *path)
 {
@@ -136,16 +136,16 @@ expect_text(struct value v, const char *path, const char *part)
 static void
 healthy_cluster_has_no_alerts(void **state)
 {
-	struct value now = run_command("board now", "{}");
+	struct value now = run_command("dashboard overview", "{}");
 
 	UNUSED(state);
 	expect_outcome(OK, NULL);
-	expect_json(now, "needs", "[]");
+	expect_json(now, "alerts", "[]");
 	expect_json(now, "leader", "1");
-	assert_true(at(now, "well_since").i >= tick_s);
+	assert_true(at(now, "healthy_since").i >= tick_s);
 	expect_json(now, "groups",
-	    "[{\"circuits\":1,\"name\":\"eu/shop\",\"needs\":0,"
-	    "\"targets\":1},{\"circuits\":0,\"name\":\"us/mail\",\"needs\":0,"
+	    "[{\"alerts\":0,\"circuits\":1,\"name\":\"eu/shop\","
+	    "\"targets\":1},{\"alerts\":0,\"circuits\":0,\"name\":\"us/mail\","
 	    "\"targets\":1}]");
 }
 
@@ -159,20 +159,20 @@ alerts_are_ordered_by_severity(void **state)
 	tick_target(FAR, 1, "freshness", false);
 	tick_circuit(PAY, ROW_OPEN);
 	contact_ms = 90000;
-	now = run_command("board now", "{}");
-	assert_int_equal(at(now, "needs").len, 4);
+	now = run_command("dashboard overview", "{}");
+	assert_int_equal(at(now, "alerts").len, 4);
 	expect_text(now, "health", "critical");
-	expect_text(now, "needs/0/title", "Controller 2 is down");
-	expect_json(now, "needs/1/word", "\"open\"");
-	expect_text(now, "needs/1/title", "Calls to pay are blocked in eu");
-	expect_text(now, "needs/1/cmd", "regent explain circuit " PAY);
-	expect_json(now, "needs/2/word", "\"stuck\"");
-	expect_text(now, "needs/2/title", "web has 2 of 4 replicas");
-	expect_json(now, "needs/3/word", "\"no metrics\"");
-	expect_json(now, "needs/3/level", "1");
-	expect_text(now, "needs/3/title", "Too few metrics for far");
-	expect_json(now, "needs/3/text", "\"41 % of the agents report\"");
-	expect_json(now, "well_since", "");
+	expect_text(now, "alerts/0/summary", "Controller 2 is down");
+	expect_json(now, "alerts/1/status", "\"open\"");
+	expect_text(now, "alerts/1/summary", "Calls to pay are blocked in eu");
+	expect_text(now, "alerts/1/command", "regent explain circuit " PAY);
+	expect_json(now, "alerts/2/status", "\"stuck\"");
+	expect_text(now, "alerts/2/summary", "web has 2 of 4 replicas");
+	expect_json(now, "alerts/3/status", "\"no metrics\"");
+	expect_json(now, "alerts/3/severity", "1");
+	expect_text(now, "alerts/3/summary", "Too few metrics for far");
+	expect_json(now, "alerts/3/cause", "\"41 % of the agents report\"");
+	expect_json(now, "healthy_since", "");
 }
 
 static void
@@ -182,9 +182,9 @@ policy_error_appears_in_the_alert(void **state)
 
 	UNUSED(state);
 	tick_target(WEB, 4, "?", false);
-	now = run_command("board now", "{}");
-	expect_json(now, "needs/0/word", "\"no result\"");
-	expect_json(now, "needs/0/text", "\"division by zero\"");
+	now = run_command("dashboard overview", "{}");
+	expect_json(now, "alerts/0/status", "\"no result\"");
+	expect_json(now, "alerts/0/cause", "\"division by zero\"");
 }
 
 static void
@@ -196,13 +196,13 @@ unmet_budget_is_a_warning_while_it_lasts(void **state)
 	status_cache_update_target(m.seen, STR(WEB), tick_s,
 	    &(struct pipeline_result){ .desired = 9, .budget_unmet = true },
 	    &(struct pipeline_observed){ .known = false });
-	now = run_command("board now", "{}");
-	expect_json(now, "needs/0/word", "\"over budget\"");
-	expect_json(now, "needs/0/level", "1");
-	expect_text(now, "needs/0/title", "web cannot meet its SLO budget");
+	now = run_command("dashboard overview", "{}");
+	expect_json(now, "alerts/0/status", "\"over budget\"");
+	expect_json(now, "alerts/0/severity", "1");
+	expect_text(now, "alerts/0/summary", "web cannot meet its SLO budget");
 	tick_s += 10;
 	tick_target(WEB, 9, "", false);
-	expect_json(run_command("board now", "{}"), "needs", "[]");
+	expect_json(run_command("dashboard overview", "{}"), "alerts", "[]");
 }
 
 static void
@@ -215,7 +215,7 @@ unknown_size_has_no_desired_count(void **state)
 	    &(struct pipeline_result){ .before = 4, .desired = 4,
 		.size = ROW_SIZE_UNKNOWN },
 	    &(struct pipeline_observed){ .known = false });
-	v = run_command("board objects", "{\"group\":\"eu/shop\"}");
+	v = run_command("dashboard objects", "{\"group\":\"eu/shop\"}");
 	expect_json(v, "objects/1/key", "\"" WEB "\"");
 	expect_json(v, "objects/1/desired", "");
 	v = at(v, "objects/1/steps");
@@ -232,12 +232,12 @@ anomaly_is_a_warning(void **state)
 	    &(struct pipeline_result){ .desired = 40,
 		.anomaly = "about 4 to 6 at this hour of the last 7 days" },
 	    &(struct pipeline_observed){ .known = false });
-	now = run_command("board now", "{}");
-	expect_json(now, "needs/0/word", "\"anomaly\"");
-	expect_json(now, "needs/0/level", "1");
-	expect_text(now, "needs/0/title",
+	now = run_command("dashboard overview", "{}");
+	expect_json(now, "alerts/0/status", "\"anomaly\"");
+	expect_json(now, "alerts/0/severity", "1");
+	expect_text(now, "alerts/0/summary",
 	    "web has an unusual desired count of 40 replicas");
-	expect_json(now, "needs/0/text",
+	expect_json(now, "alerts/0/cause",
 	    "\"The baseline is about 4 to 6 at this hour of the last 7 days.\"");
 	expect_text(now, "health", "degraded");
 }
@@ -253,18 +253,18 @@ overrides_are_listed_as_intentional(void **state)
 	does(m.f, STATE_PIN_TARGET, json(m.f, "{\"key\":\"" FAR "\"}"));
 	does(m.f, STATE_FORCE_CIRCUIT, json(m.f, "{\"key\":\"" PAY "\","
 	    "\"state\":\"open\",\"note\":\"drill\"}"));
-	now = run_command("board now", "{}");
-	assert_int_equal(at(now, "needs").len, 3);
-	expect_json(now, "needs/0/level", "2");
-	expect_text(now, "needs/0/title", "pay is forced open");
-	expect_text(now, "needs/0/cmd", "regent circuit release " PAY);
-	expect_json(now, "needs/0/until", "");
-	expect_text(now, "needs/1/title", "web is set to 7");
-	expect_text(now, "needs/1/text", "By 1000@1: a sale");
-	assert_int_equal(at(now, "needs/1/until").i -
-	    at(now, "needs/1/since").i, 60);
-	expect_text(now, "needs/2/title", "far is paused at 1");
-	expect_json(now, "groups/0/needs", "2");
+	now = run_command("dashboard overview", "{}");
+	assert_int_equal(at(now, "alerts").len, 3);
+	expect_json(now, "alerts/0/severity", "2");
+	expect_text(now, "alerts/0/summary", "pay is forced open");
+	expect_text(now, "alerts/0/command", "regent circuit release " PAY);
+	expect_json(now, "alerts/0/until", "");
+	expect_text(now, "alerts/1/summary", "web is set to 7");
+	expect_text(now, "alerts/1/cause", "By 1000@1: a sale");
+	assert_int_equal(at(now, "alerts/1/until").i -
+	    at(now, "alerts/1/since").i, 60);
+	expect_text(now, "alerts/2/summary", "far is paused at 1");
+	expect_json(now, "groups/0/alerts", "2");
 }
 
 static void
@@ -275,18 +275,18 @@ operator_changes_are_annotated(void **state)
 	UNUSED(state);
 	does(m.f, STATE_PIN_TARGET, json(m.f, "{\"key\":\"" WEB "\","
 	    "\"replicas\":7,\"note\":\"a sale\"}"));
-	does(m.f, STATE_GRANT, json(m.f, "{\"who\":\"ann\",\"region\":\"eu\","
+	does(m.f, STATE_GRANT, json(m.f, "{\"principal\":\"ann\",\"region\":\"eu\","
 	    "\"role\":\"viewer\"}")); /* not annotated */
 	does(m.f, STATE_FORCE_CIRCUIT, json(m.f, "{\"key\":\"" PAY "\","
 	    "\"state\":\"closed\"}"));
-	now = run_command("board now", "{}");
-	assert_int_equal(at(now, "marks").len, 5);
-	expect_json(now, "marks/0/short", "\"pay forced closed\"");
-	expect_json(now, "marks/1/short", "\"web pinned at 7\"");
-	expect_json(now, "marks/1/text", "\"a sale\"");
-	expect_json(now, "marks/1/by", "\"1000@1\"");
-	expect_json(now, "marks/1/region", "\"eu\"");
-	expect_json(now, "marks/4/short", "\"web put\"");
+	now = run_command("dashboard overview", "{}");
+	assert_int_equal(at(now, "annotations").len, 5);
+	expect_json(now, "annotations/0/label", "\"pay forced closed\"");
+	expect_json(now, "annotations/1/label", "\"web overridden at 7\"");
+	expect_json(now, "annotations/1/note", "\"a sale\"");
+	expect_json(now, "annotations/1/user", "\"1000@1\"");
+	expect_json(now, "annotations/1/region", "\"eu\"");
+	expect_json(now, "annotations/4/label", "\"web put\"");
 }
 
 /* Alerts beyond the limit are only counted. */
@@ -299,9 +299,9 @@ excess_alerts_are_counted(void **state)
 	for (int i = 0; i < DASHBOARD_ALERTS_MAX + 20; i++)
 		tick_target(arena_printf(m.f->arena, "eu/n/deployment/d%d", i),
 		    3, "", true);
-	now = run_command("board now", "{}");
-	assert_int_equal(at(now, "needs").len, DASHBOARD_ALERTS_MAX);
-	expect_json(now, "more", "20");
+	now = run_command("dashboard overview", "{}");
+	assert_int_equal(at(now, "alerts").len, DASHBOARD_ALERTS_MAX);
+	expect_json(now, "problems_omitted", "20");
 }
 
 static void
@@ -313,9 +313,9 @@ missing_leader_is_an_alert(void **state)
 	m.is_leader = false;
 	m.leader = 0;
 	status_cache_clear(m.seen);
-	now = run_command("board alone", "{}");
+	now = run_command("dashboard overview local", "{}");
 	expect_outcome(OK, NULL);
-	expect_text(now, "needs/0/title", "The cluster has no leader");
+	expect_text(now, "alerts/0/summary", "The cluster has no leader");
 	expect_json(now, "groups", "[]");
 }
 
@@ -331,22 +331,22 @@ viewer_sees_only_its_regions(void **state)
 	tick_target(FAR, 4, "", true);
 	does(m.f, STATE_PIN_TARGET, json(m.f, "{\"key\":\"" WEB "\"}"));
 	m.rbac_enforced = true;
-	IGNORE_RESULT(run_command("board now", "{}").len);
+	IGNORE_RESULT(run_command("dashboard overview", "{}").len);
 	expect_outcome(ERR_DENIED, "has no role");
 	assert_int_equal(m.n_log, 0); /* denied reads are not audited */
-	does(m.f, STATE_GRANT, json(m.f, "{\"who\":\"1000@1\","
+	does(m.f, STATE_GRANT, json(m.f, "{\"principal\":\"1000@1\","
 	    "\"region\":\"us\",\"role\":\"viewer\"}"));
-	v = run_command("board now", "{}");
+	v = run_command("dashboard overview", "{}");
 	expect_outcome(OK, NULL);
-	assert_int_equal(at(v, "needs").len, 1);
-	expect_json(v, "needs/0/key", "\"" FAR "\"");
+	assert_int_equal(at(v, "alerts").len, 1);
+	expect_json(v, "alerts/0/key", "\"" FAR "\"");
 	assert_int_equal(at(v, "groups").len, 1);
-	assert_int_equal(at(v, "marks").len, 1);
-	v = run_command("board objects", "{}");
+	assert_int_equal(at(v, "annotations").len, 1);
+	v = run_command("dashboard objects", "{}");
 	assert_int_equal(at(v, "objects").len, 1);
-	IGNORE_RESULT(run_command("board history", "{\"key\":\"" WEB "\"}").len);
+	IGNORE_RESULT(run_command("dashboard history", "{\"key\":\"" WEB "\"}").len);
 	expect_outcome(ERR_DENIED, "region eu");
-	IGNORE_RESULT(run_command("board history", "{\"key\":\"" FAR "\"}").len);
+	IGNORE_RESULT(run_command("dashboard history", "{\"key\":\"" FAR "\"}").len);
 	expect_outcome(OK, NULL);
 }
 
@@ -354,20 +354,20 @@ viewer_sees_only_its_regions(void **state)
 static void
 cache_is_keyed_by_visible_regions(void **state)
 {
-	static const char now[] = "{\"cmd\":\"board now\"}";
+	static const char now[] = "{\"cmd\":\"dashboard overview\"}";
 
 	UNUSED(state);
-	expect_json(run_command("board now", "{}"), "needs", "[]");
+	expect_json(run_command("dashboard overview", "{}"), "alerts", "[]");
 	tick_target(WEB, 4, "", true);
 	send_command(now, STR(""));
-	expect_json(m.response.result, "needs", "[]");
+	expect_json(m.response.result, "alerts", "[]");
 	m.rbac_enforced = true;
-	does(m.f, STATE_GRANT, json(m.f, "{\"who\":\"1000@1\","
+	does(m.f, STATE_GRANT, json(m.f, "{\"principal\":\"1000@1\","
 	    "\"region\":\"eu\",\"role\":\"viewer\"}"));
 	send_command(now, STR(""));
-	expect_json(m.response.result, "needs/0/word", "\"stuck\"");
+	expect_json(m.response.result, "alerts/0/status", "\"stuck\"");
 	assert_int_equal(at(m.response.result, "groups").len, 1);
-	does(m.f, STATE_GRANT, json(m.f, "{\"who\":\"1000@1\","
+	does(m.f, STATE_GRANT, json(m.f, "{\"principal\":\"1000@1\","
 	    "\"region\":\"us\",\"role\":\"viewer\"}"));
 	send_command(now, STR("")); /* one more region is visible */
 	assert_int_equal(at(m.response.result, "groups").len, 2);
@@ -382,7 +382,7 @@ object_list_includes_recent_steps(void **state)
 
 	UNUSED(state);
 	tick_target(WEB, 6, "rates", false);
-	v = run_command("board objects", "{\"group\":\"eu/shop\"}");
+	v = run_command("dashboard objects", "{\"group\":\"eu/shop\"}");
 	assert_int_equal(at(v, "objects").len, 2);
 	expect_json(v, "next", "");
 	expect_json(v, "objects/0/key", "\"" PAY "\"");
@@ -404,17 +404,17 @@ object_list_includes_recent_steps(void **state)
 static void
 object_list_is_paginated(void **state)
 {
-	struct value v = run_command("board objects", "{\"limit\":2}");
+	struct value v = run_command("dashboard objects", "{\"limit\":2}");
 	const char *next;
 
 	UNUSED(state);
 	assert_int_equal(at(v, "objects").len, 2);
 	next = arena_printf(m.f->arena, "{\"after\":\"" STR_FMT "\"}",
 	    STR_ARG(value_str(at(v, "next"))));
-	v = run_command("board objects", next);
+	v = run_command("dashboard objects", next);
 	assert_int_equal(at(v, "objects").len, 1);
 	expect_json(v, "objects/0/key", "\"" FAR "\"");
-	v = run_command("board objects", "{\"filter\":\"TARGET us\",\"limit\":0}");
+	v = run_command("dashboard objects", "{\"filter\":\"TARGET us\",\"limit\":0}");
 	assert_int_equal(at(v, "objects").len, 1);
 }
 
@@ -424,23 +424,23 @@ series_has_the_requested_points(void **state)
 	struct value v;
 
 	UNUSED(state);
-	v = run_command("board history", "{\"key\":\"" WEB "\",\"points\":7}");
+	v = run_command("dashboard history", "{\"key\":\"" WEB "\",\"points\":7}");
 	assert_in_range(at(v, "signals/queue").len, 7, 8);
 	expect_json(v, arena_printf(m.f->arena, "signals/queue/%d",
 	    (int)((tick_s - 20 - at(v, "from").i) / at(v, "step").i)), "5");
 	expect_json(v, "signals/queue/0", "null");
 	expect_json(v, "limits", "{\"max\":9,\"min\":2}");
-	assert_int_equal(at(v, "known").i, tick_s - 10);
-	v = run_command("board history", "{\"key\":\"" FAR "\"}");
+	assert_int_equal(at(v, "known_since").i, tick_s - 10);
+	v = run_command("dashboard history", "{\"key\":\"" FAR "\"}");
 	expect_json(v, "limits", "{\"min\":1}");
-	IGNORE_RESULT(run_command("board history",
+	IGNORE_RESULT(run_command("dashboard history",
 	    "{\"key\":\"" WEB "\",\"begin\":9,"
 	    "\"end\":8}")
 			  .len);
 	expect_outcome(ERR_INVAL, "ends before");
-	IGNORE_RESULT(run_command("board history", "{\"key\":\"eu/a/b/c\"}").len);
+	IGNORE_RESULT(run_command("dashboard history", "{\"key\":\"eu/a/b/c\"}").len);
 	expect_outcome(ERR_NOTFOUND, "no such target or circuit: eu/a/b/c");
-	IGNORE_RESULT(run_command("board history", "{}").len);
+	IGNORE_RESULT(run_command("dashboard history", "{}").len);
 	expect_outcome(ERR_INVAL, "key");
 }
 
@@ -460,7 +460,7 @@ older_steps_come_from_stored_decisions(void **state)
 	    "\"final 8\"],\"status\":{\"observed\":3}}]}",
 	    (unsigned long long)m.f->results->revision,
 	    (long long)then_s * NS_PER_S));
-	v = run_command("board history", "{\"key\":\"" WEB "\"}");
+	v = run_command("dashboard history", "{\"key\":\"" WEB "\"}");
 	assert_int_equal(at(v, "steps").len, 2);
 	assert_int_equal(at(v, "steps/0/0").i + at(v, "from").i, then_s);
 	expect_json(v, "steps/0/1", "9");
@@ -468,7 +468,7 @@ older_steps_come_from_stored_decisions(void **state)
 	expect_json(v, "steps/0/3", "3");
 	expect_json(v, "steps/0/4", "\"rates\"");
 	expect_json(v, "steps/1/2", "4");
-	v = run_command("board objects", "{\"filter\":\"web\"}");
+	v = run_command("dashboard objects", "{\"filter\":\"web\"}");
 	expect_json(v, "objects/0/decided/1", "8");
 	expect_json(v, "objects/0/reason", "\"busy\"");
 }
@@ -512,10 +512,10 @@ responses_stay_small_with_10000_targets(void **state)
 		}
 		tick_s += i < 200 ? 6000 : 0;
 	}
-	value_to_json(run_command("board now", "{}"), JSON_COMPACT, &text);
+	value_to_json(run_command("dashboard overview", "{}"), JSON_COMPACT, &text);
 	assert_in_range(text.len, 10000, 40000);
 	buf_clear(&text);
-	value_to_json(run_command("board objects", "{}"), JSON_COMPACT, &text);
+	value_to_json(run_command("dashboard objects", "{}"), JSON_COMPACT, &text);
 	assert_in_range(text.len, 10000, 150000);
 	buf_fini(&text);
 }
@@ -531,38 +531,38 @@ bundles_are_listed_by_region(void **state)
 	push(m.f, "eu", 'a', true);
 	push(m.f, "eu", 'b', true);
 	push(m.f, "us", 'c', true);
-	v = run_command("board bundles", "{}");
+	v = run_command("dashboard bundles", "{}");
 	expect_json(v, "eu/active", "2");
 	expect_json(v, "eu/versions/0/note", "\"b\"");
 	expect_json(v, "eu/versions/1/version", "1");
 	expect_json(v, "us/versions/0/note", "\"c\"");
 	does(m.f, STATE_START_ROLLOUT,
 	    json(m.f, "{\"region\":\"eu\",\"version\":1}"));
-	expect_json(run_command("board bundles", "{}"), "eu/rollout/step",
+	expect_json(run_command("dashboard bundles", "{}"), "eu/rollout/step",
 	    "\"replay\"");
-	v = run_command("board now", "{}");
-	expect_json(v, "marks/0/short", "\"us new bundle\"");
-	expect_json(v, "needs", "[]");
+	v = run_command("dashboard overview", "{}");
+	expect_json(v, "annotations/0/label", "\"us new bundle\"");
+	expect_json(v, "alerts", "[]");
 	does(m.f, STATE_TURN_ROLLOUT,
 	    json(m.f,
 		"{\"region\":\"eu\",\"to\":\"stopped\",\"text\":\"it halves all\"}"));
-	v = run_command("board now", "{}");
-	expect_text(v, "needs/0/title",
+	v = run_command("dashboard overview", "{}");
+	expect_text(v, "alerts/0/summary",
 	    "The rollout of version 1 in eu has stopped");
-	expect_text(v, "needs/0/text", "At replay: it halves all");
+	expect_text(v, "alerts/0/cause", "At replay: it halves all");
 	does(m.f, STATE_TURN_ROLLOUT,
 	    json(m.f, "{\"region\":\"eu\",\"to\":\"stopped\"}"));
-	expect_json(run_command("board now", "{}"), "needs", "[]");
+	expect_json(run_command("dashboard overview", "{}"), "alerts", "[]");
 	does(m.f, STATE_PROMOTE_ROLLOUT, json(m.f, "{\"region\":\"eu\",\"note\":\"urgent\"}"));
 	does(m.f, STATE_TURN_ROLLOUT,
 	    json(m.f, "{\"region\":\"eu\",\"to\":\"stopped\",\"text\":\"calls fail\"}"));
-	v = run_command("board now", "{}");
-	expect_text(v, "needs/0/title", "The rollout of version 1 in eu was rolled back");
-	expect_text(v, "needs/0/text", "After promotion: calls fail");
+	v = run_command("dashboard overview", "{}");
+	expect_text(v, "alerts/0/summary", "The rollout of version 1 in eu was rolled back");
+	expect_text(v, "alerts/0/cause", "After promotion: calls fail");
 	m.rbac_enforced = true;
-	does(m.f, STATE_GRANT, json(m.f, "{\"who\":\"1000@1\","
+	does(m.f, STATE_GRANT, json(m.f, "{\"principal\":\"1000@1\","
 	    "\"region\":\"us\",\"role\":\"viewer\"}"));
-	v = run_command("board bundles", "{}");
+	v = run_command("dashboard bundles", "{}");
 	assert_int_equal(v.len, 1);
 }
 
@@ -571,13 +571,13 @@ unreadable_bundle_is_an_error(void **state)
 {
 	UNUSED(state);
 	push(m.f, "eu", 'a', true);
-	IGNORE_RESULT(run_command("board files",
+	IGNORE_RESULT(run_command("dashboard files",
 	    "{\"region\":\"eu\",\"version\":1}")
 			  .len);
 	run_jobs();
 	assert_int_equal(m.response.n, 1);
 	assert_int_not_equal(m.response.code, OK);
-	IGNORE_RESULT(run_command("board files",
+	IGNORE_RESULT(run_command("dashboard files",
 	    "{\"region\":\"eu\",\"version\":9}")
 			  .len);
 	expect_outcome(ERR_NOTFOUND, "eu/9");
@@ -593,7 +593,7 @@ agent_list_is_bounded_and_filtered(void **state)
 		does(m.f, STATE_REGISTER_AGENT, json(m.f, "{\"agent\":\"a%d\","
 		    "\"region\":\"%s\",\"program\":\"regent-agent 1\"}", i,
 		    i == 2 ? "us" : "eu"));
-	IGNORE_RESULT(run_command("board agents", "{}").len);
+	IGNORE_RESULT(run_command("dashboard agents", "{}").len);
 	run_jobs();
 	expect_outcome(OK, NULL);
 	v = m.response.result;
@@ -601,13 +601,13 @@ agent_list_is_bounded_and_filtered(void **state)
 	expect_json(v, "omitted", "3");
 	expect_json(v, "versions", "[[\"regent-agent 1\",\"eu\",202],"
 	    "[\"regent-agent 1\",\"us\",1]]");
-	IGNORE_RESULT(run_command("board agents", "{\"filter\":\"eu/a99\"}").len);
+	IGNORE_RESULT(run_command("dashboard agents", "{\"filter\":\"eu/a99\"}").len);
 	run_jobs();
 	expect_json(m.response.result, "agents/0/agent", "\"a99\"");
 	m.rbac_enforced = true;
-	does(m.f, STATE_GRANT, json(m.f, "{\"who\":\"1000@1\","
+	does(m.f, STATE_GRANT, json(m.f, "{\"principal\":\"1000@1\","
 	    "\"region\":\"us\",\"role\":\"viewer\"}"));
-	IGNORE_RESULT(run_command("board agents", "{}").len);
+	IGNORE_RESULT(run_command("dashboard agents", "{}").len);
 	run_jobs();
 	expect_json(m.response.result, "count", "1");
 	expect_json(m.response.result, "agents/0/agent", "\"a2\"");

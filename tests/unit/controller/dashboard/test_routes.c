@@ -200,7 +200,7 @@ act_as_ann(const char *role, const char *region)
 	IGNORE_RESULT(snprintf(http.who.identity.name,
 	    sizeof(http.who.identity.name), "ann"));
 	if (role != NULL)
-		does(m.f, STATE_GRANT, json(m.f, "{\"who\":\"ann\","
+		does(m.f, STATE_GRANT, json(m.f, "{\"principal\":\"ann\","
 		    "\"region\":\"%s\",\"role\":\"%s\"}", region, role));
 }
 
@@ -218,7 +218,7 @@ every_route_responds(void **state)
 	expect_get("cluster", 200, "\"members\":");
 	expect_get("agents", 200, "\"count\":0");
 	expect_get("whoami", 200,
-	    "{\"acts\":false,\"can_write\":false,\"roles\":{\"*\":\"viewer\"}}");
+	    "{\"can_write\":false,\"roles\":{\"*\":\"viewer\"}}");
 	expect_get("nothing", 404, "no such path");
 	expect_get("history/eu/a/b/c", 404, "eu/a/b/c");
 	expect_get("history/", 400, "key");
@@ -278,7 +278,7 @@ roles_limit_the_visible_regions(void **state)
 	expect_get("overview", 200, "\"groups\":[]");
 	expect_get("history/" WEB, 403, "region eu");
 	expect_get("whoami", 200,
-	    "{\"acts\":true,\"can_write\":true,\"name\":\"ann\",\"roles\":{");
+	    "{\"can_write\":true,\"name\":\"ann\",\"roles\":{");
 	act_as_ann("operator", "eu");
 	expect_get("history/" WEB, 200, "steps");
 	expect_get("whoami", 200, "\"eu\":\"operator\"");
@@ -394,19 +394,19 @@ subscriber_receives_changes(void **state)
 
 	UNUSED(state);
 	poll_once();
-	assert_non_null(strstr(take_events(one), "event: now\nid: "));
+	assert_non_null(strstr(take_events(one), "event: overview\nid: "));
 	poll_once();
 	assert_string_equal(take_events(one), "");
 	two = subscribe();
 	poll_once();
 	assert_string_equal(take_events(one), "");
-	assert_non_null(strstr(take_events(two), "event: now\n"));
+	assert_non_null(strstr(take_events(two), "event: overview\n"));
 	m.f->now = clock_wall_ns();
 	does(m.f, STATE_PIN_TARGET, json(m.f, "{\"key\":\"" WEB "\","
 	    "\"note\":\"sale\"}"));
 	poll_once();
 	assert_non_null(strstr(take_events(one), "event: audit\n"));
-	assert_non_null(strstr(take_events(two), "\"word\":\"override\""));
+	assert_non_null(strstr(take_events(two), "\"status\":\"override\""));
 }
 
 static void
@@ -422,8 +422,8 @@ slow_or_revoked_subscriber_is_dropped(void **state)
 	act_as_ann("viewer", "eu");
 	denied = subscribe();
 	poll_once();
-	assert_non_null(strstr(take_events(denied), "event: now\n"));
-	does(m.f, STATE_REVOKE, json(m.f, "{\"who\":\"ann\","
+	assert_non_null(strstr(take_events(denied), "event: overview\n"));
+	does(m.f, STATE_REVOKE, json(m.f, "{\"principal\":\"ann\","
 	    "\"region\":\"eu\"}"));
 	poll_once();
 	assert_false(denied->open);

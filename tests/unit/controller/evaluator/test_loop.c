@@ -442,7 +442,7 @@ start_rollout(struct scenario *p, struct rng *rng, const char *replicas,
 	does(m.f, STATE_PUT_BUNDLE,
 	    json(m.f,
 		"{\"region\":\"eu\",\"sha256\":"
-		"\"%s\",\"size\":%zu,\"activate\":true,\"release\":%s}",
+		"\"%s\",\"size\":%zu,\"activate\":true,\"rules\":%s}",
 		upload_bundle(new), new.len, release));
 }
 
@@ -604,7 +604,7 @@ candidate_windows_are_subscribed(void **state)
 			"{\"region\":\"eu\",\"sha256\":\"%s\",\"size\":%zu,"
 			"\"activate\":true%s}",
 			upload_bundle(archive), archive.len,
-			i == 0 ? "" : ",\"release\":{\"replay\":0}"));
+			i == 0 ? "" : ",\"rules\":{\"replay\":0}"));
 		run_30_s();
 		assert_int_equal(
 		    window_store_retention_s(windows_store(m.windows)) >= 1800,

@@ -111,7 +111,7 @@ forecast_after(struct env *w, int64_t after_s, const char *signal, int load)
 {
 	struct pipeline_result result = { .guard = "", .input = json(w->arena,
 	    "{\"metrics\": {}, \"forecast\": {\"signal\": \"%s\", \"load\": %d, "
-	    "\"expected\": %d, \"provide\": %d}}", signal, load, load + 1, load + 2) };
+	    "\"expected\": %d, \"provisioned\": %d}}", signal, load, load + 1, load + 2) };
 
 	pipeline_result_copy(&result, false, w->arena);
 	status_cache_update_target(w->cache, STR(WEB), BEGIN_S + after_s, &result,
@@ -128,10 +128,10 @@ forecast_is_kept_until_its_signal_changes(void **state)
 	forecast_after(w, 10, "request_rate", 10);
 	expect_json(w, forecast_after(w, 130, "request_rate", 20),
 	    "{\"expected\":[11,null,21],\"load\":[10,null,20],"
-	    "\"provide\":[12,null,22],\"signal\":\"request_rate\"}");
+	    "\"provisioned\":[12,null,22],\"signal\":\"request_rate\"}");
 	expect_json(w, forecast_after(w, 140, "cpu", 2),
 	    "{\"expected\":[null,null,3],\"load\":[null,null,2],"
-	    "\"provide\":[null,null,4],\"signal\":\"cpu\"}");
+	    "\"provisioned\":[null,null,4],\"signal\":\"cpu\"}");
 }
 
 /* An override to 6 begins and ends between two ticks, so no guard caused the change. */

@@ -286,7 +286,7 @@ rollout_needs_attention_until_it_is_aborted(void **state)
 {
 	static const char *const cases[][2] = {
 		{ "\"stopped\"", "failed" },
-		{ "\"stopped\",\"taken_back\":true", NULL },
+		{ "\"stopped\",\"aborted\":true", NULL },
 		{ "\"waiting\",\"verdict\":\"inconclusive\"", "inconclusive" },
 		{ "\"waiting\"", NULL },
 		{ "\"stopped\",\"rolled_back\":true", "rolled_back" },
@@ -296,7 +296,7 @@ rollout_needs_attention_until_it_is_aborted(void **state)
 
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		const char *reason = cases[i][1], *text = arena_printf(arena,
-		    "[{\"region\":\"eu\",\"rollout\":{\"course\":%s}}]", cases[i][0]);
+		    "[{\"region\":\"eu\",\"rollout\":{\"phase\":%s}}]", cases[i][0]);
 		struct value rows;
 
 		assert_int_equal(value_from_json(arena, str_from_c(text), NULL, &rows, NULL), OK);

@@ -200,15 +200,15 @@ unknown_region_is_rejected(void **state)
 	    "\"pem\":\"x\"");
 	expect_outcome(ERR_REFUSED, "did you mean eu?");
 	run_command("role grant",
-	    "\"region\":\"ue\",\"who\":\"ann\",\"role\":\"viewer\"");
+	    "\"region\":\"ue\",\"principal\":\"ann\",\"role\":\"viewer\"");
 	expect_outcome(ERR_REFUSED, "did you mean eu?");
 	assert_int_equal(m.n_log, m.n_done);
 	run_command("role grant",
-	    "\"region\":\"ue\",\"who\":\"ann\",\"role\":\"viewer\","
-	    "\"new_region\":true");
+	    "\"region\":\"ue\",\"principal\":\"ann\",\"role\":\"viewer\","
+	    "\"create_region\":true");
 	log_apply();
 	expect_outcome(OK, NULL);
-	run_command("target put", "\"key\":\"us/a/d/x\",\"new_region\":true,%s",
+	run_command("target put", "\"key\":\"us/a/d/x\",\"create_region\":true,%s",
 	    spec);
 	log_apply();
 	expect_outcome(OK, NULL);
@@ -299,10 +299,10 @@ circuit_shows_its_effective_state(void **state)
 	run_command("circuit show", "\"key\":\"" PAYMENTS "\"");
 	expect_outcome(OK, NULL);
 	assert_text(m.response.result, "state", "open");
-	assert_text(m.response.result, "machine", "closed");
+	assert_text(m.response.result, "computed_state", "closed");
 	run_command("status", " ");
 	expect_outcome(OK, NULL);
-	m.response.result = wire_get(m.response.result, "held");
+	m.response.result = wire_get(m.response.result, "overrides");
 	assert_string_equal(keys(), PAYMENTS " ");
 	assert_text(m.response.result.items[0], "state", "open");
 	assert_false(value_defined(wire_get(m.response.result.items[0], "spec")));
@@ -443,9 +443,9 @@ agent_list_includes_liveness_and_leases(void **state)
 	rows = m.response.result;
 	assert_int_equal(rows.len, 2);
 	assert_int_equal(wire_u64_or(rows.items[0], "leases", 0), 2);
-	assert_true(value_defined(wire_get(rows.items[0], "heard")));
+	assert_true(value_defined(wire_get(rows.items[0], "liveness")));
 	assert_false(value_defined(wire_get(rows.items[1], "leases")));
-	assert_false(value_defined(wire_get(rows.items[1], "heard")));
+	assert_false(value_defined(wire_get(rows.items[1], "liveness")));
 }
 
 static void

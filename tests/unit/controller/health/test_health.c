@@ -146,7 +146,7 @@ rejections_are_a_problem_while_an_agent_limits_calls(void **state)
 
 	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(steps); i++) {
-		wire_report_read(json(m.f, "{\"agent\":\"a\",\"own\":[{\"key\":\"" PAY "\",%s}]}",
+		wire_report_read(json(m.f, "{\"agent\":\"a\",\"local_breakers\":[{\"key\":\"" PAY "\",%s}]}",
 		    steps[i].item), &report);
 		local_breakers_update(m.registry, &report, clock_mono_ns());
 		circuit_sums[0].requests = 100;
@@ -348,10 +348,10 @@ other_region_of_an_agent_needs_a_role_there(void **state)
 	liveness_touch(m.registry, STR("us/n1"), clock_mono_ns());
 	assert_true(report_has("runs in region us"));
 	m.rbac_enforced = true;
-	does(m.f, STATE_GRANT, json(m.f, "{\"who\":\"1000@1\",\"region\":\"eu\","
+	does(m.f, STATE_GRANT, json(m.f, "{\"principal\":\"1000@1\",\"region\":\"eu\","
 	    "\"namespace\":\"mail\",\"role\":\"viewer\"}"));
 	assert_true(report_has("\"healthy\"") && !report_has("web"));
-	does(m.f, STATE_GRANT, json(m.f, "{\"who\":\"1000@1\",\"region\":\"eu\","
+	does(m.f, STATE_GRANT, json(m.f, "{\"principal\":\"1000@1\",\"region\":\"eu\","
 	    "\"namespace\":\"shop\",\"role\":\"viewer\"}"));
 	assert_true(report_has("No agent n1") && !report_has("region us"));
 }
@@ -365,11 +365,11 @@ reached_quota_is_listed_until_a_row_is_deleted(void **state)
 	does(m.f, STATE_PUT_TARGET, json(m.f, "{\"key\":\"" WEB "\",\"spec\":{\"min\":1}}"));
 	does(m.f, STATE_PUT_TARGET, json(m.f, "{\"key\":\"us/a/b/c\",\"spec\":{\"min\":1}}"));
 	for (int i = 0; i < share; i++)
-		does(m.f, STATE_GRANT, json(m.f, "{\"who\":\"u%d\",\"region\":\"eu\","
+		does(m.f, STATE_GRANT, json(m.f, "{\"principal\":\"u%d\",\"region\":\"eu\","
 		    "\"role\":\"viewer\"}", i));
 	assert_string_equal(after(1), "quota_reached");
 	assert_true(report_has("Region eu has reached its quota") && !report_has("\"key\""));
-	does(m.f, STATE_REVOKE, json(m.f, "{\"who\":\"u0\",\"region\":\"eu\"}"));
+	does(m.f, STATE_REVOKE, json(m.f, "{\"principal\":\"u0\",\"region\":\"eu\"}"));
 	assert_string_equal(after(5), "");
 }
 
@@ -404,7 +404,7 @@ limit_is_shown_only_to_its_scope(void **state)
 	limit_reached(LIMIT_ID_METRICS);
 	assert_string_equal(after(1), "quota_reached quota_reached quota_reached");
 	m.rbac_enforced = true;
-	does(m.f, STATE_GRANT, json(m.f, "{\"who\":\"1000@1\",\"region\":\"eu\","
+	does(m.f, STATE_GRANT, json(m.f, "{\"principal\":\"1000@1\",\"region\":\"eu\","
 	    "\"namespace\":\"shop\",\"role\":\"viewer\"}"));
 	assert_true(report_has("forecast checkpoints"));
 	assert_false(report_has("CPU time") || report_has("disk space"));
@@ -433,7 +433,7 @@ truncated_report_has_every_type(void **state)
 		tick_target(arena_printf(m.f->arena, "eu/n/deployment/d%d", i));
 	target.anomaly = "about 1";
 	tick_target(WEB);
-	assert_true(report_has("target_anomaly") && report_has("\"more\":102"));
+	assert_true(report_has("target_anomaly") && report_has("\"problems_omitted\":102"));
 	assert_true(metric_value(m.rt.metrics, METRIC_PROBLEMS, "target_stuck", "critical") == 601);
 }
 

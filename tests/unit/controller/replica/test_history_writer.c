@@ -139,8 +139,8 @@ decision_is_stored_with_its_inputs(void **state)
 	UNUSED(state);
 	start();
 	decide(WEB, 10, 2, "");
-	decide(WEB, 20, 3, ",\"tapes\":[{\"program\":\"1.2.3\"}]");
-	send_command("{\"cmd\":\"history\",\"args\":{\"whole\":true}}", STR(""));
+	decide(WEB, 20, 3, ",\"recorded_inputs\":[{\"program\":\"1.2.3\"}]");
+	send_command("{\"cmd\":\"history\",\"args\":{\"with_inputs\":true}}", STR(""));
 	run_jobs();
 	expect_outcome(OK, NULL);
 	assert_int_equal(m.response.result.len, 2);
@@ -201,7 +201,7 @@ checkpoints_are_stored_in_order(void **state)
 	decide(WEB, 10, 2, "");
 	does(m.f, STATE_DECIDE,
 	    json(m.f,
-		"{\"rows\":[],\"minutes\":[{\"region\":"
+		"{\"rows\":[],\"checkpoints\":[{\"region\":"
 		"\"eu\",\"tick\":20,\"observed\":{\"" WEB "\":[2,null]}}]}"));
 	history_writer_add(m.replica.history, m.f->results);
 	history_writer_flush(m.replica.history);
@@ -210,7 +210,7 @@ checkpoints_are_stored_in_order(void **state)
 	reader = history_read(history_writer_store(m.replica.history), &query);
 	assert_true(history_next(reader, &record));
 	assert_true(history_next(reader, &record));
-	assert_int_equal(record.kind, HISTORY_MINUTE);
+	assert_int_equal(record.kind, HISTORY_CHECKPOINT);
 	assert_true(str_eq_c(record.key, "eu/*"));
 	assert_int_equal(value_from_msgpack(m.f->arena, record.body,
 			     &msgpack_limits_default, &body, NULL),
@@ -221,7 +221,7 @@ checkpoints_are_stored_in_order(void **state)
 	assert_false(history_next(reader, &record));
 	history_reader_free(reader);
 	send_command(
-	    "{\"cmd\":\"history\",\"args\":{\"minutes\":true,\"whole\":true}}",
+	    "{\"cmd\":\"history\",\"args\":{\"checkpoints\":true,\"with_inputs\":true}}",
 	    STR(""));
 	run_jobs();
 	expect_outcome(OK, NULL);
@@ -287,7 +287,7 @@ incomplete_history_is_proxied(void **state)
 	m.leader = 2;
 	send_command("{\"cmd\":\"history\",\"args\":{\"region\":\"eu\"}}", STR(""));
 	run_jobs();
-	peer_responds("lacks", RESPONSE(.result = value_int(3)), "");
+	peer_responds("missing_only", RESPONSE(.result = value_int(3)), "");
 	peer_responds("history",
 	    RESPONSE(.result = json(m.f, "[{},{},{}]"),
 		.next = value_string_c("77")),
@@ -315,7 +315,7 @@ most_complete_member_responds_itself(void **state)
 	m.leader = 2;
 	send_command("{\"cmd\":\"history\",\"args\":{}}", STR(""));
 	run_jobs();
-	peer_responds("lacks", RESPONSE(.result = value_int(INT32_MAX)), "");
+	peer_responds("missing_only", RESPONSE(.result = value_int(INT32_MAX)), "");
 	expect_outcome(OK, "history begins at");
 	assert_int_equal(m.response.result.len, 1);
 }
@@ -331,7 +331,7 @@ missing_blob_is_proxied(void **state)
 	     "\"digest\":\"ab\"}}",
 	    STR(""));
 	run_jobs();
-	peer_responds("lacks", RESPONSE(.result = value_int(0)), "");
+	peer_responds("missing_only", RESPONSE(.result = value_int(0)), "");
 	peer_responds("named", RESPONSE(.result = value_int(6)), "bundle");
 	expect_outcome(OK, NULL);
 	assert_int_equal(m.response.result.i, 6);

@@ -91,7 +91,7 @@ push_version(const char *replicas)
 	does(m.f, STATE_PUT_BUNDLE,
 	    json(m.f,
 		"{\"region\":\"eu\",\"sha256\":\"%s\",\"size\":%zu,"
-		"\"activate\":true,\"release\":{%s}}",
+		"\"activate\":true,\"rules\":{%s}}",
 		hex, archive.len, rules));
 }
 

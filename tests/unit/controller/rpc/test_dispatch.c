@@ -485,7 +485,7 @@ peer_sends(const char *command)
 static void
 forwarded_request_is_authorized(void **state)
 {
-	struct value args = json(m.f, "{\"who\":\"1000@2\",\"region\":\"*\","
+	struct value args = json(m.f, "{\"principal\":\"1000@2\",\"region\":\"*\","
 	    "\"role\":\"author\"}");
 
 	UNUSED(state);

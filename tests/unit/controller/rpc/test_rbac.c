@@ -16,9 +16,9 @@ static const struct role_commands {
 	    "decisions", "audit list", "explain", "agent list",
 	    "region list", "role list", "key list", "notify list", "read", "watch",
 	    "history", "history named", "history signals", "report", "rollout list",
-	    "health", "health alone",
-	    "board now", "board alone", "board objects", "board history",
-	    "board agents", "board bundles", "board files", "pki revocations",
+	    "health", "health local",
+	    "dashboard overview", "dashboard overview local", "dashboard objects", "dashboard history",
+	    "dashboard agents", "dashboard bundles", "dashboard files", "pki revocations",
 	    "audit verify" } },
 	{ ROW_OPERATOR, { "bundle rollback", "rollout pause", "rollout abort",
 	    "target pause", "target set",
@@ -80,7 +80,7 @@ find_command(const char *name)
 static void
 grant(struct fixture *f, const char *who, const char *region, int role)
 {
-	does(f, STATE_GRANT, json(f, "{\"who\":\"%s\",\"region\":\"%s\","
+	does(f, STATE_GRANT, json(f, "{\"principal\":\"%s\",\"region\":\"%s\","
 	    "\"role\":\"%s\"}", who, region, row_enum_name(ROW_ENUM_role, role)));
 }
 
@@ -171,11 +171,11 @@ revoke_removes_all_roles_of_a_principal(void **state)
 	grant(f, "ann", "eu", ROW_ADMIN);
 	grant(f, "ann", "us", ROW_VIEWER);
 	grant(f, "ann@1", "*", ROW_VIEWER);
-	does(f, STATE_REVOKE, json(f, "{\"who\":\"ann\"}"));
+	does(f, STATE_REVOKE, json(f, "{\"principal\":\"ann\"}"));
 	check(f, find_command("status"), "ann", "{}", false);
 	check(f, find_command("status"), "ann@1", "{}", true);
 	assert_int_equal(apply(f, STATE_REVOKE,
-	    json(f, "{\"who\":\"ann\"}"))->code, ERR_NOTFOUND);
+	    json(f, "{\"principal\":\"ann\"}"))->code, ERR_NOTFOUND);
 }
 
 static void
@@ -192,17 +192,17 @@ namespace_role_covers_only_its_objects(void **state)
 	struct fixture *f = *state;
 	const struct state_access *access;
 
-	does(f, STATE_GRANT, json(f, "{\"who\":\"ann\",\"region\":\"eu\","
+	does(f, STATE_GRANT, json(f, "{\"principal\":\"ann\",\"region\":\"eu\","
 	    "\"namespace\":\"shop\",\"role\":\"admin\"}"));
-	does(f, STATE_GRANT, json(f, "{\"who\":\"ann\",\"region\":\"*\","
+	does(f, STATE_GRANT, json(f, "{\"principal\":\"ann\",\"region\":\"*\","
 	    "\"namespace\":\"web\",\"role\":\"viewer\"}"));
 	access = rbac_load(&m.replica, &ann, f->arena);
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++)
 		if (state_access_can_read(access, str_from_c(cases[i].path)) != cases[i].visible)
 			fail_msg("%s", cases[i].path);
-	does(f, STATE_REVOKE, json(f, "{\"who\":\"ann\",\"namespace\":\"web\"}"));
+	does(f, STATE_REVOKE, json(f, "{\"principal\":\"ann\",\"namespace\":\"web\"}"));
 	assert_int_equal(rbac_load(&m.replica, &ann, f->arena)->grants.n, 1);
-	does(f, STATE_REVOKE, json(f, "{\"who\":\"ann\",\"region\":\"eu\"}"));
+	does(f, STATE_REVOKE, json(f, "{\"principal\":\"ann\",\"region\":\"eu\"}"));
 	assert_null(rbac_highest_role(&m.replica, &ann));
 }
 
@@ -216,7 +216,7 @@ socket_owner_is_always_admin(void **state)
 	assert_string_equal(rbac_highest_role(&m.replica, &principal), "admin");
 	principal.owner = false; /* the same name, but not on the Unix socket */
 	assert_string_equal(rbac_highest_role(&m.replica, &principal), "viewer");
-	does(f, STATE_REVOKE, json(f, "{\"who\":\"root@1\"}"));
+	does(f, STATE_REVOKE, json(f, "{\"principal\":\"root@1\"}"));
 	assert_null(rbac_highest_role(&m.replica, &principal));
 	grant(f, "root@1", "eu", ROW_OPERATOR);
 	grant(f, "root@1", "us", ROW_AUTHOR);
@@ -234,8 +234,8 @@ the_last_grant_in_a_region_counts(void **state)
 	grant(f, "ann", "eu", ROW_VIEWER);
 	row = row_of(f, STATE_TABLE_GRANT, "ann/eu");
 	assert_text(row, "role", "viewer");
-	assert_text(row, "by", "1000@1");
-	does(f, STATE_REVOKE, json(f, "{\"who\":\"ann\",\"region\":\"eu\"}"));
+	assert_text(row, "user", "1000@1");
+	does(f, STATE_REVOKE, json(f, "{\"principal\":\"ann\",\"region\":\"eu\"}"));
 	assert_false(value_defined(row_of(f, STATE_TABLE_GRANT, "ann/eu")));
 }
 

@@ -73,8 +73,8 @@ override_is_returned_without_a_policy(void **state)
 {
 	UNUSED(state);
 	expect_response(desired_respond_keda, OK, "",
-	    "{" KEY ",\"desired\":6,\"pin\":{"
-	    "\"kind\":\"set\",\"replicas\":6,\"by\":\"ann\"},\"status\":{"
+	    "{" KEY ",\"desired\":6,\"override\":{"
+	    "\"kind\":\"set\",\"replicas\":6,\"user\":\"ann\"},\"status\":{"
 	    "\"failure\":\"no_policy\"}}",
 	    200, "{\"desired\":6}");
 }

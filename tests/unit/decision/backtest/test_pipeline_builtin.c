@@ -238,14 +238,14 @@ static const struct {
 	    "[0.95, 0, 0, 0, 0, 0, 0]", ", \"probes\": {\"ok\": 5}")),
 	    "[\"open\",\"open\",10,10,25,50,\"closed\"]" },
 	/* Per-agent votes. */
-	{ MACHINE("", "object.get(a, \"held\", a.state)", "["
+	{ MACHINE("", "object.get(a, \"limited_by\", a.state)", "["
 	    "{\"time\": 5, \"input\": {}, \"agents\": {\"a\": {\"requests\":"
 	    " 100, \"errors\": 90}, \"b\": {\"requests\": 100}}}, "
 	    "{\"time\": 6, \"input\": {}, \"agents\": {\"a\": {\"requests\":"
 	    " 100, \"errors\": 90}, \"b\": {\"requests\": 100, \"errors\":"
 	    " 11}}}]"), "[\"quorum\",\"half_open\"]" },
 	/* Evidence. */
-	{ MACHINE("", "[a.proposed, a.held]", "[{\"time\": 5, \"input\": "
+	{ MACHINE("", "[a.proposed, a.limited_by]", "[{\"time\": 5, \"input\": "
 	    "{\"metrics\": {\"error_rate\": 1}, \"window\": {\"samples\": "
 	    "99}}}]"), "[[null,\"evidence\"]]" },
 	{ MACHINE("", "[a.proposed, a.state]", "[{\"time\": 5, "
@@ -254,7 +254,7 @@ static const struct {
 	{ "[a.state | some a in regent.pipeline({\"kind\": \"circuit\", "
 	    "\"entry\": \"circuit_breaker.other\"}, [{\"time\": 5, "
 	    "\"input\": {}}])]", "[\"open\"]" },
-	{ "[[a.state, a.held, a.reason] | some a in regent.pipeline("
+	{ "[[a.state, a.limited_by, a.reason] | some a in regent.pipeline("
 	  "{\"kind\": \"circuit\", \"entry\": \"circuit_breaker.text\"}, "
 	  "[{\"time\": 5, \"input\": {}}])]",
 	    "[[\"closed\",\"failed\",\"open has the unsupported value "

@@ -148,7 +148,7 @@ static inline void
 fixture_commit(struct fixture *w)
 {
 	static const char *const always[] = { "tick", "status", "memory",
-		"usual" };
+		"baseline" };
 	static const char *const fields[] = { "desired", "version", "reason" };
 	struct value row = w->result.row, machine = fixture_get(row, "circuit");
 	size_t i;

@@ -78,7 +78,7 @@ deviation_is_flagged_when_it_begins(void **state)
 	hours(&w, 7 * 24 + 12);
 	decides_now(&w, "package scaling\ndesired_replicas := 30");
 	hours(&w, 1);
-	assert_string_equal(mark(&w, "unusual"),
+	assert_string_equal(mark(&w, "anomaly"),
 	    "about 12 at this hour of the last 7 days");
 	assert_non_null(strstr(fixture_text(&w, w.result.row, "reason"),
 	    "; anomaly: the baseline is about 12 at this hour"));
@@ -89,7 +89,7 @@ deviation_is_flagged_when_it_begins(void **state)
 	decides_now(&w, DAILY);
 	hours(&w, 1);
 	assert_null(w.result.anomaly);
-	assert_string_equal(mark(&w, "unusual"), "");
+	assert_string_equal(mark(&w, "anomaly"), "");
 	fixture_fini(&w);
 }
 
@@ -130,9 +130,9 @@ new_or_overridden_target_is_not_flagged(void **state)
 	assert_null(w.result.anomaly);
 	decides_now(&w, DAILY);
 	hours(&w, 3 * 24);
-	w.row = value_object_with(w.arena, w.row, value_string_c("pin"),
+	w.row = value_object_with(w.arena, w.row, value_string_c("override"),
 	    fixture_json(&w,
-		"{\"kind\": \"set\", \"replicas\": 50, \"by\": \"me\"}"));
+		"{\"kind\": \"set\", \"replicas\": 50, \"user\": \"me\"}"));
 	hours(&w, 1);
 	assert_int_equal(w.result.desired, 50);
 	assert_null(w.result.anomaly);
@@ -156,7 +156,7 @@ divergent_candidate_is_flagged(void **state)
 	hours(&w, 1);
 	w.tick.shadow = &beside;
 	hours(&w, 1);
-	assert_string_equal(mark(&w, "contested"), "version 1 would decide 20");
+	assert_string_equal(mark(&w, "candidate_divergence"), "version 1 would decide 20");
 	assert_true(w.result.memory_only);
 	/* The flag survives copying the result. */
 	pipeline_target(&w.tick, w.row, &w.observed, first, &w.result);
@@ -166,7 +166,7 @@ divergent_candidate_is_flagged(void **state)
 	    "version 1 would decide 20");
 	w.tick.shadow = NULL;
 	hours(&w, 1);
-	assert_string_equal(mark(&w, "contested"), "");
+	assert_string_equal(mark(&w, "candidate_divergence"), "");
 	pipeline_policy_free((struct pipeline_policy *)(uintptr_t)
 				 beside.active.policy);
 	fixture_fini(&w);
@@ -184,7 +184,7 @@ baseline_is_written_hourly(void **state)
 	w.tick.period_ns = 60 * NS_PER_S;
 	for (int i = 0; i < 5 * 60; i++) {
 		hours(&w, 1);
-		written += value_defined(fixture_get(w.result.row, "usual"));
+		written += value_defined(fixture_get(w.result.row, "baseline"));
 		assert_true(!value_defined(w.result.row) || w.result.memory_only);
 	}
 	assert_int_equal(written, 6); /* The first hour began earlier. */
@@ -192,7 +192,7 @@ baseline_is_written_hourly(void **state)
 	w.tick.store_baselines = false;
 	w.tick.period_ns = 3600 * NS_PER_S;
 	hours(&w, 2);
-	assert_false(value_defined(fixture_get(w.result.row, "usual")));
+	assert_false(value_defined(fixture_get(w.result.row, "baseline")));
 	fixture_fini(&w);
 }
 

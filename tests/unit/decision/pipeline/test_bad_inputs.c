@@ -150,7 +150,7 @@ damaged_rows_are_decided_or_left_alone(void **state)
 		"{\"key\": \"" KEY "\", \"spec\": {\"depends_on\": [7, null,"
 		" \"x\"], \"service\": 7, \"labels\": []},"
 		" \"status\": [], \"memory\": {\"format\": 2, \"scaled\":"
-		" 9223372036854775807, \"blind\": 9223372036854775807}}",
+		" 9223372036854775807, \"no_evidence\": 9223372036854775807}}",
 	};
 
 	UNUSED(state);

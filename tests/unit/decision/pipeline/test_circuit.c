@@ -132,7 +132,7 @@ one_failing_agent_of_ten_does_not_open(void **state)
 		fixture_circuit(&w);
 	}
 	assert_string_equal(state_of(&w), "closed");
-	assert_string_equal(fixture_text(&w, fixture_get(w.row, "status"), "held"),
+	assert_string_equal(fixture_text(&w, fixture_get(w.row, "status"), "limited_by"),
 	    "quorum");
 	/* The reason was recorded once. */
 	assert_false(value_defined(w.result.row));
@@ -209,7 +209,7 @@ display_shows_the_effective_state(void **state)
 
 		assert_string_equal(fixture_text(&w, shown, "state"),
 		    cases[i].state);
-		assert_string_equal(fixture_text(&w, shown, "machine"),
+		assert_string_equal(fixture_text(&w, shown, "computed_state"),
 		    cases[i].machine);
 		if (value_defined(fixture_get(shown, "share")))
 			value_to_json(fixture_get(shown, "share"), JSON_COMPACT,
@@ -686,7 +686,7 @@ slow_calls_that_opened_it_do_not_open_it_again(void **state)
 static void
 expect_why(struct fixture *w, const char *part)
 {
-	struct value why = fixture_get(w->result.explanation, "why");
+	struct value why = fixture_get(w->result.explanation, "explanation");
 
 	assert_int_equal(why.len, 1);
 	if (str_find(value_str(why.items[0]), str_from_c(part), 0) < 0)
@@ -738,7 +738,7 @@ override_expires_at_first_tick_after_its_end(void **state)
 	circuit_fixture(&w, BY_ERRORS, "{\"key\": \"" KEY "\", "
 	    "\"revision\": 3, \"state\": \"closed\", \"since\": "
 	    "1600000000000000000, \"mode\": \"forced_closed\", "
-	    "\"changed\": {\"revision\": 3}, \"forced\": {\"by\": \"0@1\","
+	    "\"changed\": {\"revision\": 3}, \"override\": {\"user\": \"0@1\","
 	    " \"until\": 1700000030000000000}, \"spec\": {}}");
 	second(&w, 3, 10, 10);
 	row = w.result.row;
@@ -748,11 +748,11 @@ override_expires_at_first_tick_after_its_end(void **state)
 	    fixture_json(&w, "{\"revision\": 4}"));
 	for (i = 1; i < 30; i++) {
 		second(&w, 3, 10, 10);
-		assert_false(value_defined(fixture_get(w.result.row, "ended")));
+		assert_false(value_defined(fixture_get(w.result.row, "override_expired")));
 	}
 	assert_string_equal(state_of(&w), "closed");
 	second(&w, 3, 10, 10); /* The policy takes over immediately. */
-	assert_int_equal(fixture_get(w.result.row, "ended").tag, VALUE_TRUE);
+	assert_int_equal(fixture_get(w.result.row, "override_expired").tag, VALUE_TRUE);
 	assert_string_equal(state_of(&w), "open");
 	fixture_fini(&w);
 }
@@ -767,7 +767,7 @@ removed_override_is_recorded(void **state)
 	circuit_fixture(&w, BY_ERRORS, "{\"key\": \"" KEY "\", "
 	    "\"revision\": 5, \"state\": \"closed\", \"since\": "
 	    "1600000000000000000, \"mode\": \"auto\", \"version\": 1, "
-	    "\"changed\": {\"revision\": 5, \"by\": \"ann\"}, "
+	    "\"changed\": {\"revision\": 5, \"user\": \"ann\"}, "
 	    "\"decided\": {\"revision\": 4}, "
 	    "\"status\": {\"state\": \"open\"}, \"spec\": {}}");
 	second(&w, 3, 10, 0);
@@ -805,7 +805,7 @@ ineffective_trial_is_recorded_once(void **state)
 	assert_in_range(half_open, 8, 22);
 	assert_in_range(rows, 1, 4);
 	assert_string_equal(w.result.limited_by, "no_help");
-	assert_string_equal(fixture_text(&w, fixture_get(w.row, "status"), "held"),
+	assert_string_equal(fixture_text(&w, fixture_get(w.row, "status"), "limited_by"),
 	    "no_help");
 	assert_non_null(strstr(fixture_text(&w, w.row, "reason"),
 	    "rejecting calls does not help: 15% fail, "));

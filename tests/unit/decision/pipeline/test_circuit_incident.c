@@ -197,7 +197,7 @@ override_ends_an_incident_and_observe_mode_has_none(void **state)
 	circuit_fixture(&w, NULL, ROW_WITH(THRESHOLD));
 	fail_until_tripped(&w, 40);
 	set_field(&w, "mode", "\"forced_closed\"");
-	set_field(&w, "forced", "{\"by\": \"ann\"}");
+	set_field(&w, "override", "{\"user\": \"ann\"}");
 	set_field(&w, "changed", "{\"revision\": 9}");
 	second(&w, 3, 100, 40);
 	assert_reason(&w, "open -> closed: forced closed by ann; the outage lasted 1 s");

@@ -212,7 +212,7 @@ claim_protects_what_a_group_may_not_take(void **state)
 		{ "\"min\": 2", "", 2 },
 		{ "\"min\": 0", "", 1 },
 		{ "\"min\": 2, \"mode\": \"observe\"", "", 7 },
-		{ "\"min\": 2", ", \"pin\": {\"kind\": \"set\", \"replicas\": 6}", 6 },
+		{ "\"min\": 2", ", \"override\": {\"kind\": \"set\", \"replicas\": 6}", 6 },
 	};
 
 	UNUSED(state);

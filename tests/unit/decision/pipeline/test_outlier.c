@@ -131,7 +131,7 @@ healthy_instances_are_called_if_half_fail(void **state)
 	for (int i = 0; i < 120; i++) {
 		called(&w, bad);
 		held += strcmp(fixture_text(&w, fixture_get(w.row, "status"),
-		    "held"), "max_open") == 0;
+		    "limited_by"), "max_open") == 0;
 		n_published += !w.result.memory_only && strstr(fixture_text(&w, w.row,
 		    "reason"), "max_ejection_percent is reached") != NULL;
 		assert_string_equal(state_of(&w), "closed");
@@ -230,8 +230,8 @@ outlier_is_ejected_after_ineffective_trial(void **state)
 	    " \"state\": \"half_open\", \"mode\": \"auto\","
 	    " \"since\": 1699999990000000000, \"generation\": 5,"
 	    " \"permits\": {\"share\": 100}, \"memory\": {\"format\": 3,"
-	    " \"stage\": 4, \"share\": 100, \"was\": 0.5, \"base\": 0.5,"
-	    " \"again\": 1700000600000000000, \"word\":"
+	    " \"stage\": 4, \"share\": 100, \"failures_before\": 0.5, \"failure_floor\": 0.5,"
+	    " \"next_trial\": 1700000600000000000, \"stage_since\":"
 	    " 1699999990000000000}, \"spec\": {\"each\": \"instance\","
 	    " \"min_volume\": 50}}");
 	for (int i = 0; i < 20; i++) {

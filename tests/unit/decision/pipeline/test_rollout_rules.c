@@ -85,8 +85,8 @@ region_deny_rules_stop_a_rollout(void **state)
 	fixture_init(&w,
 	    "package regent.rollout\n"
 	    "deny contains sprintf(\"%d differ at %s, by %s\", "
-	    "[input.compared.differ, input.step, input.by]) if "
-	    "input.compared.differ > 0",
+	    "[input.comparison.differing, input.step, input.user]) if "
+	    "input.comparison.differing > 0",
 	    "{}", ROW);
 	assert_null(stop_reason(&w, 0, 3));
 	assert_string_equal(stop_reason(&w, 30, 3),

@@ -669,7 +669,7 @@ missing_query_result_is_absent_not_zero(void **state)
 #define PINNED(until) \
 	"{\"key\": \"" KEY "\", \"revision\": 7, \"desired\": 4," \
 	" \"changed\": {\"revision\": 7}, \"decided\": {\"revision\": 5}," \
-	" \"pin\": {\"kind\": \"pause\", \"replicas\": 4, \"by\": \"0@1\"," \
+	" \"override\": {\"kind\": \"pause\", \"replicas\": 4, \"user\": \"0@1\"," \
 	" \"note\": \"incident\", \"until\": " until "}," \
 	" \"spec\": {\"min\": 1, \"max\": 20}}"
 
@@ -690,7 +690,7 @@ override_keeps_size_until_it_expires(void **state)
 	assert_string_equal(fixture_text(&w, row, "reason"), "the policy "
 	    "proposes 9; override 4 (paused by 0@1 until "
 	    "2023-11-14T22:13:35Z: incident)");
-	assert_false(value_defined(fixture_get(row, "ended")));
+	assert_false(value_defined(fixture_get(row, "override_expired")));
 	w.row = value_object_with(w.arena, w.row, value_string_c("decided"),
 	    fixture_json(&w, "{\"revision\": 8}"));
 	busy(&w);
@@ -698,7 +698,7 @@ override_keeps_size_until_it_expires(void **state)
 	assert_false(value_defined(fixture_get(row, "reason")));
 	busy(&w);
 	row = fixture_target(&w);
-	assert_int_equal(fixture_get(row, "ended").tag, VALUE_TRUE);
+	assert_int_equal(fixture_get(row, "override_expired").tag, VALUE_TRUE);
 	assert_int_equal(fixture_int(row, "desired"), 9);
 	assert_non_null(strstr(fixture_text(&w, row, "reason"),
 	    "override expired: paused by 0@1: incident"));

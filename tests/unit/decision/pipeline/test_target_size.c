@@ -210,7 +210,7 @@ restored_count_is_outdated(void **state)
 	static const char *const rows[] = {
 		ROW("2", "\"replicas\": 2", DECIDED ", \"fence\": 9"),
 		/* The override has expired since the backup. */
-		ROW("2", "\"min\": 1", DECIDED ", \"fence\": 9, \"pin\": {\"kind\": "
+		ROW("2", "\"min\": 1", DECIDED ", \"fence\": 9, \"override\": {\"kind\": "
 		    "\"set\", \"replicas\": 2, \"time\": 5, \"until\": 6}"),
 		/* The target still existed, and had an override. */
 		ROW("2", "\"min\": 1", DECIDED ", \"status\": {\"override_time\": 5}"),
@@ -238,11 +238,11 @@ pause_does_not_confirm_a_placeholder(void **state)
 
 	UNUSED(state);
 	fixture_init(&w, NO_OPINION, "{}", ROW("2", "\"min\": 2",
-	    ", \"pin\": {\"kind\": \"pause\", \"replicas\": 2, \"time\": 5}"));
+	    ", \"override\": {\"kind\": \"pause\", \"replicas\": 2, \"time\": 5}"));
 	observe(&w, 9, 9, 9);
 	run(&w, 3, -1);
 	assert_int_equal(stored_size(&w), ROW_SIZE_UNKNOWN);
-	set_field(&w, "pin", "null");
+	set_field(&w, "override", "null");
 	assert_int_equal(run(&w, 1, -1), 9);
 	fixture_fini(&w);
 }
@@ -254,11 +254,11 @@ override_is_usable_only_while_it_lasts(void **state)
 
 	UNUSED(state);
 	fixture_init(&w, NO_OPINION, "{}", ROW("3", "\"min\": 1",
-	    ", \"pin\": {\"kind\": \"set\", \"replicas\": 3, \"time\": 5}"));
+	    ", \"override\": {\"kind\": \"set\", \"replicas\": 3, \"time\": 5}"));
 	assert_int_equal(stored_size(&w), ROW_SIZE_CONFIRMED);
 	assert_int_equal(run(&w, 2, -1), 3);
 	assert_int_equal(stored_size(&w), ROW_SIZE_CONFIRMED);
-	set_field(&w, "pin", "null");
+	set_field(&w, "override", "null");
 	assert_int_equal(stored_size(&w), ROW_SIZE_OUTDATED);
 	run(&w, 2, -1);
 	assert_int_equal(stored_size(&w), ROW_SIZE_OUTDATED);

@@ -31,7 +31,7 @@ run_step_with(struct metric_sums usual, struct metric_sums shrunk, const char *f
 	w.row = fixture_json(&w, arena_printf(w.arena, "{\"key\": \"" CANARY "\", "
 	    "\"desired\": 10, \"spec\": {\"min\": 1, \"max\": 50}%s}", fields));
 	row_rollout_read(fixture_json(&w, "{\"step\": \"canary\", "
-	    "\"release\": {\"canary\": \"1m\"}}"), &rollout);
+	    "\"rules\": {\"canary\": \"1m\"}}"), &rollout);
 	for (int t = -7; t < 100 && judgment.verdict == ROW_VERDICT_PENDING; t++) {
 		uint32_t size = (uint32_t)fixture_int(w.row, "desired");
 
@@ -76,7 +76,7 @@ static void
 step_waits_during_an_emergency_stop(void **state)
 {
 	struct step_result r = run_step_with(healthy, healthy,
-	    ", \"stop\": {\"key\": \"*/*/*/*\", \"by\": \"ann\", \"time\": 1}");
+	    ", \"stop\": {\"key\": \"*/*/*/*\", \"user\": \"ann\", \"time\": 1}");
 
 	UNUSED(state);
 	assert_int_equal(r.verdict, ROW_VERDICT_PENDING);

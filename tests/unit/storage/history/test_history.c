@@ -196,7 +196,7 @@ query_filters_by_kind(void **state)
 		expect(place, &(struct history_query){
 		    .kinds = 1u << HISTORY_DECISION }, "1 2");
 		expect(place, &(struct history_query){
-		    .kinds = 1u << HISTORY_MINUTE }, "");
+		    .kinds = 1u << HISTORY_CHECKPOINT }, "");
 		compact(place, 100);
 		reopen(place, &roomy);
 	}

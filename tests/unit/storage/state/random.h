@@ -30,7 +30,7 @@ random_row(struct fixture *f, struct rng *rng)
 	state_view_close(view);
 	result = json(f, "{\"kind\":\"%s\",\"key\":\"%s\",\"revision\":%llu,"
 	    "\"activation\":%llu,\"version\":1,\"tick\":%lld,"
-	    "\"quiet\":%s,\"ended\":%s,\"reason\":\"r\",\"memory\":[%d]}",
+	    "\"memory_only\":%s,\"override_expired\":%s,\"reason\":\"r\",\"memory\":[%d]}",
 	    circuit ? "circuit" : "target", key,
 	    (unsigned long long)(wire_u64_or(row, "revision", 0) -
 	    (rng_below(rng, 6) == 0)) & INT64_MAX,
@@ -87,11 +87,11 @@ random_document(struct fixture *f, struct rng *rng,
 
 	if (kind == STATE_PUT_DATA)
 		more = arena_printf(f->arena, ",\"sha256\":\"%s\",\"size\":10%s",
-		    hex, rng_below(rng, 2) ? "" : ",\"pull\":3");
+		    hex, rng_below(rng, 2) ? "" : ",\"source_revision\":3");
 	else if (kind == STATE_PULL_DATA)
 		more = ",\"url\":\"http://a/\",\"every_ns\":5000000000";
 	else if (kind == STATE_NOTE_PULL)
-		more = arena_printf(f->arena, ",\"pull\":%d,\"error\":\"e\"",
+		more = arena_printf(f->arena, ",\"source_revision\":%d,\"error\":\"e\"",
 		    (int)rng_below(rng, 20));
 	else if (kind == STATE_APPROVE_DATA)
 		more = ",\"note\":\"n\"";
@@ -111,16 +111,16 @@ random_pull(struct fixture *f, struct rng *rng, enum state_command_kind kind,
 		    "\"every_ns\":5000000000}", region);
 	if (kind == STATE_STOP_BUNDLE)
 		return json(f, "{\"region\":\"%s\"}", region);
-	return json(f, "{\"region\":\"%s\",\"pull\":%llu,\"error\":\"e\"}",
+	return json(f, "{\"region\":\"%s\",\"source_revision\":%llu,\"error\":\"e\"}",
 	    region, (unsigned long long)wire_u64_or(wire_get(row_of(f,
-	    STATE_TABLE_PULL, region), "pull"), "revision", rng_below(rng, 9)));
+	    STATE_TABLE_PULL, region), "source"), "revision", rng_below(rng, 9)));
 }
 
 static inline struct value
 random_rollout(struct fixture *f, struct rng *rng, enum state_command_kind kind,
     const char *region)
 {
-	static const char *const courses[] = { "going", "waiting", "stopped" };
+	static const char *const phases[] = { "in_progress", "waiting", "stopped" };
 	struct value active = row_of(f, STATE_TABLE_ACTIVE, region);
 	struct value rollout = wire_get(active, "rollout");
 	const char *own = region[0] == '*' ? "eu" : region;
@@ -136,20 +136,20 @@ random_rollout(struct fixture *f, struct rng *rng, enum state_command_kind kind,
 	if (kind == STATE_TURN_ROLLOUT && rng_below(rng, 2))
 		return json(f, "{\"region\":\"%s\",\"to\":\"%s\",\"next\":%s,\"text\":\"t\","
 		    "\"activation\":%llu,\"step\":\"%s\",\"verdict\":\"%s\"}", region,
-		    courses[to], to == 0 ? "true" : "false", (unsigned long long)row.activation,
+		    phases[to], to == 0 ? "true" : "false", (unsigned long long)row.activation,
 		    row_enum_name(ROW_ENUM_step, (int)row.step),
 		    row_enum_name(ROW_ENUM_verdict, ROW_VERDICT_PASSED + (int)to));
 	if (kind == STATE_START_ROLLOUT)
 		return json(f, "{\"region\":\"%s\",\"version\":%d,"
-		    "\"release\":{\"shadow\":\"%ds\",\"canary_percent\":50}%s}", own,
+		    "\"rules\":{\"shadow\":\"%ds\",\"canary_percent\":50}%s}", own,
 		    1 + (int)rng_below(rng, 5), (int)rng_below(rng, 2),
 		    to == 0 ? "" : ",\"judged\":true,\"staging\":{}");
 	if (kind == STATE_TURN_ROLLOUT)
 		return json(f, "{\"region\":\"%s\",\"to\":\"%s\",\"next\":%s,"
-		    "\"note\":\"n\"}", region, courses[rng_below(rng, 3)],
+		    "\"note\":\"n\"}", region, phases[rng_below(rng, 3)],
 		    rng_below(rng, 2) ? "true" : "false");
 	return json(f, "{\"region\":\"%s\",\"activation\":%llu,\"step\":"
-	    "\"shadow\",\"compared\":{\"seconds\":%d}}", region,
+	    "\"shadow\",\"comparison\":{\"seconds\":%d}}", region,
 	    (unsigned long long)wire_u64_or(rollout, "activation", 1),
 	    (int)rng_below(rng, 99));
 }
@@ -229,8 +229,8 @@ random_role(struct fixture *f, struct rng *rng, enum state_command_kind kind,
 	const char *who = rng_below(rng, 2) ? "ann" : "root@1";
 
 	if (kind == STATE_REVOKE && rng_below(rng, 2))
-		return json(f, "{\"who\":\"%s\"}", who);
-	return json(f, "{\"who\":\"%s\",\"region\":\"%s\"%s}", who, region,
+		return json(f, "{\"principal\":\"%s\"}", who);
+	return json(f, "{\"principal\":\"%s\",\"region\":\"%s\"%s}", who, region,
 	    kind == STATE_GRANT ? ",\"role\":\"viewer\"" : "");
 }
 

@@ -39,7 +39,7 @@ decide(struct fixture *f, struct value args)
 
 	does(f, STATE_DECIDE, args);
 	result = f->results->items[0].value;
-	stale = wire_get(result, "stale");
+	stale = wire_get(result, "dropped");
 	assert_int_equal(wire_u64_or(result, "applied", 9) + stale.len, 1);
 	if (stale.len == 0)
 		return "";
@@ -63,7 +63,7 @@ desired_is_clamped_to_bounds(void **state)
 	put_target(f, CHECKOUT, 5, 9);
 	assert_int_equal(desired_of(f), 5);
 	row = row_of(f, STATE_TABLE_TARGET, CHECKOUT);
-	assert_text(wire_get(row, "changed"), "by", "1000@1");
+	assert_text(wire_get(row, "changed"), "user", "1000@1");
 	does(f, STATE_DELETE_TARGET, json(f, "{\"key\":\"" CHECKOUT "\"}"));
 	assert_false(value_defined(row_of(f, STATE_TABLE_TARGET, CHECKOUT)));
 	assert_int_equal(apply(f, STATE_DELETE_TARGET,
@@ -191,7 +191,7 @@ rollback_invalidates_pending_decision(void **state)
 	    decision(f, revision_of(f), activation, 10, 8), STR(""), "", 0);
 	apply_entry(f, entry(f, two, 2));
 	assert_int_equal(f->results->items[0].code, OK);
-	stale = wire_get(f->results->items[1].value, "stale");
+	stale = wire_get(f->results->items[1].value, "dropped");
 	assert_int_equal(stale.len, 1);
 	assert_int_equal(desired_of(f), 1);
 	/* A decision of the active version is applied. */
@@ -213,7 +213,7 @@ quiet_decision_updates_only_memory(void **state)
 	before = status_of(f);
 	assert_string_equal(decide(f, json(f, "{\"rows\":[{\"kind\":"
 	    "\"target\",\"key\":\"" CHECKOUT "\",\"revision\":1,"
-	    "\"activation\":0,\"version\":0,\"tick\":5,\"quiet\":true,"
+	    "\"activation\":0,\"version\":0,\"tick\":5,\"memory_only\":true,"
 	    "\"desired\":9,\"memory\":{\"n\":1},\"status\":{\"observed\":3}}"
 	    "]}")), "");
 	after = status_of(f);
@@ -247,14 +247,14 @@ baseline_is_kept_until_replaced(void **state)
 	assert_string_equal(decide(f, args), "");
 	assert_string_equal(decide(f, decision(f, 2, 0, 20, 8)), "");
 	row = row_of(f, STATE_TABLE_TARGET, CHECKOUT);
-	assert_true(value_eq(wire_get(row, "usual"), usual));
+	assert_true(value_eq(wire_get(row, "baseline"), usual));
 	/* The baseline is large and is not copied into the decision log. */
 	view = view_of(f);
 	assert_int_equal(state_decisions(view, &query, f->arena, &rows, NULL),
 	    OK);
 	assert_int_equal(rows.len, 2);
 	for (uint32_t i = 0; i < rows.len; i++)
-		assert_false(value_defined(wire_get(rows.items[i], "usual")));
+		assert_false(value_defined(wire_get(rows.items[i], "baseline")));
 	state_view_close(view);
 }
 
@@ -288,12 +288,12 @@ override_invalidates_older_circuit_decision(void **state)
 	row = row_of(f, STATE_TABLE_CIRCUIT, PAYMENTS);
 	assert_text(row, "state", "open");
 	assert_text(row, "mode", "forced_closed");
-	assert_text(wire_get(row, "forced"), "note", "deploy");
+	assert_text(wire_get(row, "override"), "note", "deploy");
 	assert_int_equal(wire_u64_or(row, "open_until", 0), 99);
 	does(f, STATE_RELEASE_CIRCUIT, json(f, "{\"key\":\"" PAYMENTS "\"}"));
 	row = row_of(f, STATE_TABLE_CIRCUIT, PAYMENTS);
 	assert_text(row, "mode", "auto");
-	assert_false(value_defined(wire_get(row, "forced")));
+	assert_false(value_defined(wire_get(row, "override")));
 	assert_int_equal(apply(f, STATE_RELEASE_CIRCUIT,
 	    json(f, "{\"key\":\"" PAYMENTS "\"}"))->code, ERR_REFUSED);
 	assert_string_equal(decide(f, circuit_row(f, 4, 3,
@@ -461,7 +461,7 @@ audit_log_is_hash_chained(void **state)
 	assert_text(rows.items[0], "command", "put_target");
 	assert_text(rows.items[0], "key", CHECKOUT);
 	assert_text(rows.items[1], "event", "refused");
-	assert_text(rows.items[2], "by", "1000@1");
+	assert_text(rows.items[2], "user", "1000@1");
 	for (uint32_t i = 0; i < rows.len; i++) {
 		struct value row = rows.items[i], bare;
 		struct value_pair pairs[16];
@@ -510,7 +510,7 @@ static enum err
 admit_grant(struct fixture *f, const char *space, bool namespaced)
 {
 	const struct state_command c = { .kind = STATE_GRANT, .namespaced = namespaced,
-		.args = json(f, "{\"who\":\"ann\",\"region\":\"eu\",\"namespace\":\"%s\","
+		.args = json(f, "{\"principal\":\"ann\",\"region\":\"eu\",\"namespace\":\"%s\","
 		"\"role\":\"viewer\"}", space) };
 	struct quota_reservation reservation = { 0 };
 	struct state_view *view = view_of(f);
@@ -530,7 +530,7 @@ namespace_cannot_take_all_rows(void **state)
 	for (int i = 0; i < STATE_GRANTS_MAX * 3 / 4; i++) {
 		if (i == STATE_GRANTS_MAX * 3 / 4 - 1)
 			assert_int_equal(admit_grant(f, "blog", true), OK);
-		does(f, STATE_GRANT, json(f, "{\"who\":\"u%d\",\"region\":\"eu\","
+		does(f, STATE_GRANT, json(f, "{\"principal\":\"u%d\",\"region\":\"eu\","
 		    "\"namespace\":\"blog\",\"role\":\"viewer\"}", i));
 	}
 	assert_int_equal(admit_grant(f, "blog", true), ERR_LIMIT);

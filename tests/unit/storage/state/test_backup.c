@@ -57,7 +57,7 @@ fill(struct fixture *f)
 	does(f, STATE_PIN_TARGET, json(f,
 	    "{\"key\":\"us/a/b/c\",\"replicas\":7,\"note\":\"held\"}"));
 	puts_document(f, "eu", "calendar/days", "[1, 2]");
-	does(f, STATE_GRANT, json(f, "{\"who\":\"ann\",\"region\":\"*\","
+	does(f, STATE_GRANT, json(f, "{\"principal\":\"ann\",\"region\":\"*\","
 	    "\"role\":\"admin\"}"));
 	does(f, STATE_REGISTER_AGENT, json(f, "{\"agent\":\"n1\","
 	    "\"region\":\"us\",\"labels\":{\"rack\":\"a\"},"
@@ -159,7 +159,7 @@ restore_reverts_changes_and_advances_counters(void **state)
 	put_target(f, "asia/a/b/later", 1, 2);
 	push(f, "eu", 'c', true);
 	puts_document(f, "eu", "calendar/days", "[3]");
-	does(f, STATE_REVOKE, json(f, "{\"who\":\"ann\"}"));
+	does(f, STATE_REVOKE, json(f, "{\"principal\":\"ann\"}"));
 	before = status_of(f);
 	must_restore(f, file);
 	after = status_of(f);

@@ -137,7 +137,7 @@ rollback_stack_is_bounded(void **state)
 		assert_int_equal(step(f, "eu", "+"), OK);
 	row = row_of(f, STATE_TABLE_ACTIVE, "eu");
 	assert_int_equal(wire_get(row, "version").i, 6 * STATE_VERSIONS_MAX);
-	assert_in_range(wire_get(row, "way").len, STATE_VERSIONS_MAX,
+	assert_in_range(wire_get(row, "rollback_stack").len, STATE_VERSIONS_MAX,
 	    4 * STATE_VERSIONS_MAX + 1);
 	assert_int_equal(step(f, "eu", "r"), OK);
 }

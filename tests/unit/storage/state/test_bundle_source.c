@@ -20,7 +20,7 @@ static enum err
 push_fetched(struct fixture *f, char c, uint64_t revision)
 {
 	return apply(f, STATE_PUT_BUNDLE, json(f, "{\"region\":\"eu\","
-	    "\"sha256\":\"%s\",\"size\":1000,\"activate\":true,\"pull\":%llu}",
+	    "\"sha256\":\"%s\",\"size\":1000,\"activate\":true,\"source_revision\":%llu}",
 	    upload(f, c, 1000), (unsigned long long)revision))->code;
 }
 
@@ -35,7 +35,7 @@ source_records_last_fetched_digest(void **state)
 	/* The active bundle is not fetched again. */
 	revision = pull(f, "http://x/");
 	assert_text(row(f), "sha256", a);
-	does(f, STATE_NOTE_BUNDLE, json(f, "{\"region\":\"eu\",\"pull\":%llu,"
+	does(f, STATE_NOTE_BUNDLE, json(f, "{\"region\":\"eu\",\"source_revision\":%llu,"
 	    "\"error\":\"404\"}", (unsigned long long)revision));
 	assert_text(wire_get(row(f), "error"), "text", "404");
 	assert_int_equal(push_fetched(f, 'b', revision), OK);
@@ -92,7 +92,7 @@ backup_includes_source(void **state)
 	    "{\"sha256\":\"%s\",\"chunk\":0}", STATE_RESTORE_BLOB), file)->code, OK);
 	does(f, STATE_RESTORE, json(f, "{\"sha256\":\"%s\",\"size\":%zu}", hex,
 	    file.len));
-	assert_text(wire_get(row(f), "pull"), "url", "http://x/");
+	assert_text(wire_get(row(f), "source"), "url", "http://x/");
 }
 
 #define T(name) cmocka_unit_test_setup_teardown(name, setup, teardown)

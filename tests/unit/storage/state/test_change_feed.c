@@ -224,7 +224,7 @@ query_after(struct fixture *f, const char *region, unsigned long long timeline,
 {
 	const struct state_feed_query query = { .bytes = 1,
 		.region = str_from_c(region),
-		.cursor = json(f, "{\"generation\":%llu,\"at\":%d,\"since\":0,"
+		.cursor = json(f, "{\"timeline\":%llu,\"at\":%d,\"since\":0,"
 		    "\"kind\":\"target\",\"key\":\"%s\"}", timeline, at, key) };
 	struct state_view *view = view_of(f);
 	enum err e = state_feed(view, &query, f->arena, ret, &f->diag);
@@ -400,14 +400,14 @@ feed_omits_guard_memory(void **state)
 		"\"key\":\"" CHECKOUT "\",\"revision\":1,\"activation\":0,"
 		"\"version\":0,\"tick\":5,\"desired\":4,\"reason\":\"load\","
 		"\"memory\":{\"x\":1},\"status\":{\"observed\":3},"
-		"\"usual\":\"1 !!\"}]}"));
+		"\"baseline\":\"1 !!\"}]}"));
 	catch_up(f, &eu);
 	target = wire_get(eu.all, "target " CHECKOUT);
 	assert_int_equal(wire_u64_or(target, "desired", 0), 4);
 	assert_int_equal(wire_u64_or(target, "revision", 0), 2);
 	assert_text(target, "reason", "load");
 	assert_false(value_defined(wire_get(target, "memory")));
-	assert_false(value_defined(wire_get(target, "usual")));
+	assert_false(value_defined(wire_get(target, "baseline")));
 	assert_false(value_defined(wire_get(target, "status")));
 	assert_true(value_defined(wire_get(target, "spec")));
 }
@@ -429,7 +429,7 @@ feed_has_revision_of_user_change(void **state)
 		changed = wire_get(wire_get(eu.all, "target " CHECKOUT),
 		    "changed");
 		assert_int_equal(wire_u64_or(changed, "revision", 0), revision);
-		assert_false(value_defined(wire_get(changed, "by")));
+		assert_false(value_defined(wire_get(changed, "user")));
 	}
 }
 

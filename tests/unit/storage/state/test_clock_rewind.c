@@ -18,7 +18,7 @@ decide(struct fixture *f, enum state_table table, const char *key, int64_t tick,
 	    table == STATE_TABLE_CIRCUIT ? "circuit" : "target", key,
 	    (unsigned long long)wire_u64_or(object, "revision", 0),
 	    (long long)tick, more));
-	stale = wire_get(f->results->items[0].value, "stale");
+	stale = wire_get(f->results->items[0].value, "dropped");
 	if (stale.len == 0)
 		return "";
 	reason = wire_str_or(stale.items[0], "reason", STR("?"));
@@ -99,17 +99,17 @@ earlier_override_keeps_its_expiry(void **state)
 	does(f, STATE_PIN_TARGET,
 	    json(f, "{\"key\":\"" CHECKOUT "\",\"for_ns\":7200000000000}"));
 	until = time_in(wire_get(row_of(f, STATE_TABLE_TARGET, CHECKOUT),
-	    "pin"), "until");
+	    "override"), "until");
 	f->now += HOUR;
 	does(f, STATE_PIN_TARGET,
 	    json(f, "{\"key\":\"" SEARCH "\",\"for_ns\":60000000000}"));
-	later = time_in(wire_get(row_of(f, STATE_TABLE_TARGET, SEARCH), "pin"),
+	later = time_in(wire_get(row_of(f, STATE_TABLE_TARGET, SEARCH), "override"),
 	    "until");
 	rewind_by(f, HOUR);
 	assert_int_equal(time_in(wire_get(row_of(f, STATE_TABLE_TARGET,
-	    CHECKOUT), "pin"), "until"), until);
+	    CHECKOUT), "override"), "until"), until);
 	assert_int_equal(time_in(wire_get(row_of(f, STATE_TABLE_TARGET,
-	    SEARCH), "pin"), "until"), later - HOUR);
+	    SEARCH), "override"), "until"), later - HOUR);
 }
 
 int

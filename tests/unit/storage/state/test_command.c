@@ -116,7 +116,7 @@ entry_uses_lowest_possible_format(void **state)
 	struct value decided = json(f,
 	    "{\"rows\":[{\"kind\":\"target\",\"key\":\"" CHECKOUT
 	    "\",\"revision\":1,\"activation\":0,\"version\":0,\"tick\":1,"
-	    "\"usual\":\"1 !!\"}]}");
+	    "\"baseline\":\"1 !!\"}]}");
 	struct str commands[2];
 
 	commands[0] = command(f, STATE_DECIDE, decided, STR(""), "", 0);

@@ -69,7 +69,7 @@ replaced_document_frees_its_blob(void **state)
 	assert_int_equal(after.rows, before.rows + 4);
 	assert_string_equal(external(f, "x", NULL), "{\"a\":1}");
 	row = document(f, "*/a");
-	assert_text(row, "by", "1000@1");
+	assert_text(row, "user", "1000@1");
 	/* Identical content is stored once. */
 	puts_document(f, "eu", "a", "1");
 	does(f, STATE_DELETE_DATA,
@@ -133,9 +133,9 @@ fetch_from_replaced_source_is_refused(void **state)
 	    "\"url\":\"http://x/\",\"every_ns\":5000000000}"));
 	assert_string_equal(external(f, "eu", NULL), "{}");
 	row = document(f, "*/a");
-	pull = wire_u64_or(wire_get(row, "pull"), "revision", 0);
+	pull = wire_u64_or(wire_get(row, "source"), "revision", 0);
 	assert_true(pull > 0);
-	more = arena_printf(f->arena, ",\"pull\":%llu", pull);
+	more = arena_printf(f->arena, ",\"source_revision\":%llu", pull);
 	assert_int_equal(put_document(f, "*", "a", "1", more)->code, OK);
 	does(f, STATE_NOTE_PULL, json(f, "{\"region\":\"*\",\"path\":\"a\""
 	    "%s,\"error\":\"404\"}", more));
@@ -145,14 +145,14 @@ fetch_from_replaced_source_is_refused(void **state)
 	assert_int_equal(put_document(f, "*", "a", "2", more)->code, OK);
 	row = document(f, "*/a");
 	assert_false(value_defined(wire_get(row, "error")));
-	assert_true(value_defined(wire_get(row, "pull")));
+	assert_true(value_defined(wire_get(row, "source")));
 	/* The source has changed, so the old source's fetch is refused. */
 	does(f, STATE_PULL_DATA, json(f, "{\"region\":\"*\",\"path\":\"a\","
 	    "\"url\":\"http://y/\",\"every_ns\":5000000000}"));
 	assert_int_equal(put_document(f, "*", "a", "3", more)->code, ERR_CONFLICT);
 	/* A manual put removes the source. */
 	puts_document(f, "*", "a", "4");
-	assert_false(value_defined(wire_get(document(f, "*/a"), "pull")));
+	assert_false(value_defined(wire_get(document(f, "*/a"), "source")));
 	assert_int_equal(apply(f, STATE_NOTE_PULL, json(f, "{\"region\":\"*\","
 	    "\"path\":\"a\"%s}", more))->code, ERR_CONFLICT);
 }

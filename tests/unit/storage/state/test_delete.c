@@ -137,14 +137,14 @@ deletes_run_in_full_state(void **state)
 		const char *args;
 	} made[] = {
 		{ STATE_REGISTER_AGENT, "{\"agent\":\"n1\",\"region\":\"eu\"}" },
-		{ STATE_GRANT, "{\"who\":\"ann\",\"region\":\"eu\","
+		{ STATE_GRANT, "{\"principal\":\"ann\",\"region\":\"eu\","
 		    "\"role\":\"viewer\"}" },
 		{ STATE_PUT_KEY, "{\"region\":\"eu\",\"name\":\"k\","
 		    "\"alg\":\"RS256\",\"pem\":"
 		    "\"-----BEGIN PUBLIC KEY-----\"}" },
 	}, gone[] = {
 		{ STATE_DELETE_AGENT, "{\"agent\":\"n1\"}" },
-		{ STATE_REVOKE, "{\"who\":\"ann\"}" },
+		{ STATE_REVOKE, "{\"principal\":\"ann\"}" },
 		{ STATE_DELETE_KEY, "{\"region\":\"eu\",\"name\":\"k\"}" },
 		{ STATE_DELETE_BUNDLE, "{\"region\":\"eu\"}" },
 		{ STATE_DELETE_REGION, "{\"region\":\"eu\"}" },

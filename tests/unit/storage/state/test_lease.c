@@ -132,7 +132,7 @@ unknown_outcome_gets_new_revision(void **state)
 	assert_int_equal(done(f, token(f), before), OK);
 	assert_int_equal(lease(f, "a1", token(f)), OK);
 	assert_int_equal(revision(f), before);
-	assert_int_equal(wire_u64_or(wire_get(target(f), "done"), "revision",
+	assert_int_equal(wire_u64_or(wire_get(target(f), "last_actuation"), "revision",
 	    0), before);
 }
 
@@ -148,17 +148,17 @@ only_holder_advances_last_action(void **state)
 	old = token(f);
 	assert_int_equal(done(f, old, revision(f) + 1), ERR_REFUSED);
 	assert_int_equal(done(f, old, revision(f)), OK);
-	assert_text(wire_get(target(f), "done"), "agent", "a1");
+	assert_text(wire_get(target(f), "last_actuation"), "agent", "a1");
 	assert_int_equal(done(f, old, revision(f)), ERR_REFUSED);
 	assert_int_equal(lease(f, "a2", old), OK);
 	does(f, STATE_PIN_TARGET,
 	    json(f, "{\"key\":\"" CHECKOUT "\",\"replicas\":5}"));
 	now = revision(f);
 	assert_int_equal(done(f, old, now), ERR_CONFLICT);
-	assert_true(wire_u64_or(wire_get(target(f), "done"), "revision", 0) <
+	assert_true(wire_u64_or(wire_get(target(f), "last_actuation"), "revision", 0) <
 	    now);
 	assert_int_equal(done(f, token(f), now), OK);
-	assert_text(wire_get(target(f), "done"), "agent", "a2");
+	assert_text(wire_get(target(f), "last_actuation"), "agent", "a2");
 }
 
 static enum err
@@ -240,7 +240,7 @@ recovery_skips_tokens_and_timelines_that_were_lost(void **state)
 	assert_true(status_of(f).timeline > before.timeline + 1);
 	assert_true(token(f) > before.revision + STATE_RECOVERY_REVISIONS);
 	assert_text(wire_get(target(f), "lease"), "agent", "a1");
-	assert_false(value_defined(wire_get(target(f), "done")));
+	assert_false(value_defined(wire_get(target(f), "last_actuation")));
 	assert_int_equal(done(f, token(f), revision(f)), OK);
 }
 

@@ -49,7 +49,7 @@ decide(struct fixture *f, struct value object, int64_t tick, const char *more)
 	    circuit ? "circuit" : "target", circuit ? PAYMENTS : CHECKOUT,
 	    (unsigned long long)wire_u64_or(object, "revision", 0),
 	    (long long)tick, more));
-	stale = wire_get(f->results->items[0].value, "stale");
+	stale = wire_get(f->results->items[0].value, "dropped");
 	if (stale.len == 0)
 		return "";
 	reason = wire_str_or(stale.items[0], "reason", STR("?"));
@@ -66,13 +66,13 @@ override_takes_effect_immediately(void **state)
 	pin(f, ",\"replicas\":7,\"note\":\"load test\"");
 	row = target(f);
 	assert_int_equal(desired(f), 7);
-	assert_text(wire_get(row, "pin"), "kind", "set");
-	assert_text(wire_get(row, "pin"), "by", "1000@1");
-	assert_text(wire_get(row, "pin"), "note", "load test");
-	assert_false(value_defined(wire_get(wire_get(row, "pin"), "until")));
+	assert_text(wire_get(row, "override"), "kind", "set");
+	assert_text(wire_get(row, "override"), "user", "1000@1");
+	assert_text(wire_get(row, "override"), "note", "load test");
+	assert_false(value_defined(wire_get(wire_get(row, "override"), "until")));
 	assert_int_equal(n_overridden(f), 1);
 	does(f, STATE_RELEASE_TARGET, json(f, "{\"key\":\"" CHECKOUT "\"}"));
-	assert_false(value_defined(wire_get(target(f), "pin")));
+	assert_false(value_defined(wire_get(target(f), "override")));
 	assert_int_equal(desired(f), 7);
 	assert_int_equal(n_overridden(f), 0);
 	assert_int_equal(apply(f, STATE_RELEASE_TARGET, json(f,
@@ -98,7 +98,7 @@ override_outside_bounds_is_refused(void **state)
 	pin(f, ",\"replicas\":9");
 	put_target(f, CHECKOUT, 2, 5);
 	assert_int_equal(desired(f), 5);
-	assert_true(value_defined(wire_get(target(f), "pin")));
+	assert_true(value_defined(wire_get(target(f), "override")));
 }
 
 static void
@@ -118,7 +118,7 @@ decision_cannot_contradict_override(void **state)
 	    "an override sets a different replica count");
 	assert_int_equal(desired(f), 6);
 	assert_string_equal(decide(f, target(f), 11, ",\"desired\":6"), "");
-	assert_true(value_defined(wire_get(target(f), "pin")));
+	assert_true(value_defined(wire_get(target(f), "override")));
 }
 
 static void
@@ -129,8 +129,8 @@ pause_keeps_current_replicas(void **state)
 	put_target(f, CHECKOUT, 1, 10);
 	assert_string_equal(decide(f, target(f), 10, ",\"desired\":4"), "");
 	pin(f, "");
-	assert_text(wire_get(target(f), "pin"), "kind", "pause");
-	assert_int_equal(wire_u64_or(wire_get(target(f), "pin"), "replicas", 0),
+	assert_text(wire_get(target(f), "override"), "kind", "pause");
+	assert_int_equal(wire_u64_or(wire_get(target(f), "override"), "replicas", 0),
 	    4);
 	assert_string_equal(decide(f, target(f), 11, ",\"desired\":5"),
 	    "an override sets a different replica count");
@@ -144,19 +144,19 @@ override_ends_by_decision_after_expiry(void **state)
 	int64_t until;
 
 	put_target(f, CHECKOUT, 1, 10);
-	assert_string_equal(decide(f, target(f), 1, ",\"ended\":true"),
+	assert_string_equal(decide(f, target(f), 1, ",\"override_expired\":true"),
 	    "there is no override");
 	pin(f, ",\"for_ns\":100000000000");
-	until = wire_i64_or(wire_get(target(f), "pin"), "until", 0);
+	until = wire_i64_or(wire_get(target(f), "override"), "until", 0);
 	assert_int_equal(until, f->results->time + SOON_S * NS_PER_S);
 	assert_string_equal(decide(f, target(f), until - 1,
-	    ",\"desired\":5,\"ended\":true"),
+	    ",\"desired\":5,\"override_expired\":true"),
 	    "the override has not expired yet");
 	assert_int_equal(desired(f), 1);
 	assert_string_equal(decide(f, target(f), until,
-	    ",\"desired\":5,\"ended\":true"), "");
+	    ",\"desired\":5,\"override_expired\":true"), "");
 	assert_int_equal(desired(f), 5);
-	assert_false(value_defined(wire_get(target(f), "pin")));
+	assert_false(value_defined(wire_get(target(f), "override")));
 	assert_int_equal(n_overridden(f), 0);
 }
 
@@ -170,11 +170,11 @@ old_expiry_does_not_end_new_override(void **state)
 	put_target(f, CHECKOUT, 1, 10);
 	pin(f, ",\"for_ns\":1000000000");
 	before = target(f);
-	until = wire_i64_or(wire_get(before, "pin"), "until", 0);
+	until = wire_i64_or(wire_get(before, "override"), "until", 0);
 	pin(f, ",\"for_ns\":100000000000");
-	assert_string_equal(decide(f, before, until, ",\"ended\":true"),
+	assert_string_equal(decide(f, before, until, ",\"override_expired\":true"),
 	    "the object changed after the evaluation");
-	assert_true(value_defined(wire_get(target(f), "pin")));
+	assert_true(value_defined(wire_get(target(f), "override")));
 }
 
 static void
@@ -188,16 +188,16 @@ circuit_override_expires(void **state)
 	does(f, STATE_FORCE_CIRCUIT, json(f, "{\"key\":\"" PAYMENTS "\","
 	    "\"state\":\"open\",\"for_ns\":100000000000}"));
 	row = row_of(f, STATE_TABLE_CIRCUIT, PAYMENTS);
-	until = wire_i64_or(wire_get(row, "forced"), "until", 0);
+	until = wire_i64_or(wire_get(row, "override"), "until", 0);
 	assert_int_equal(n_overridden(f), 1);
 	assert_string_equal(decide(f, row, 10,
 	    ",\"circuit\":{\"state\":\"open\"}"), "an override is in effect");
 	assert_string_equal(decide(f, row, 11, ""), "");
 	row = row_of(f, STATE_TABLE_CIRCUIT, PAYMENTS);
-	assert_string_equal(decide(f, row, until, ",\"ended\":true"), "");
+	assert_string_equal(decide(f, row, until, ",\"override_expired\":true"), "");
 	row = row_of(f, STATE_TABLE_CIRCUIT, PAYMENTS);
 	assert_text(row, "mode", "auto");
-	assert_false(value_defined(wire_get(row, "forced")));
+	assert_false(value_defined(wire_get(row, "override")));
 	assert_int_equal(n_overridden(f), 0);
 }
 

@@ -14,7 +14,7 @@ make_all(struct fixture *f)
 	push(f, "eu", 'a', true);
 	push(f, "eu", 'b', true);
 	puts_document(f, "eu", "x", "{}");
-	does(f, STATE_GRANT, json(f, "{\"who\":\"ann\",\"region\":\"eu\","
+	does(f, STATE_GRANT, json(f, "{\"principal\":\"ann\",\"region\":\"eu\","
 	    "\"role\":\"viewer\"}"));
 	does(f, STATE_PUT_KEY, json(f, "{\"name\":\"k\",\"region\":\"eu\","
 	    KEY "}"));
@@ -70,10 +70,10 @@ every_command_checks_revision(void **state)
 		    "60000000000" },
 		{ STATE_DELETE_DATA, STATE_TABLE_DATA, "eu/x",
 		    "\"region\":\"eu\",\"path\":\"x\"" },
-		{ STATE_GRANT, STATE_TABLE_GRANT, "ann/eu", "\"who\":\"ann\","
+		{ STATE_GRANT, STATE_TABLE_GRANT, "ann/eu", "\"principal\":\"ann\","
 		    "\"region\":\"eu\",\"role\":\"admin\"" },
 		{ STATE_REVOKE, STATE_TABLE_GRANT, "ann/eu",
-		    "\"who\":\"ann\",\"region\":\"eu\"" },
+		    "\"principal\":\"ann\",\"region\":\"eu\"" },
 		{ STATE_PUT_KEY, STATE_TABLE_KEY, "eu/k",
 		    "\"region\":\"eu\",\"name\":\"k\"," KEY },
 		{ STATE_DELETE_KEY, STATE_TABLE_KEY, "eu/k",

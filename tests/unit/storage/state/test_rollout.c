@@ -20,7 +20,7 @@ restart_rollout(struct fixture *f, const char *release)
 	does(f, STATE_START_ROLLOUT,
 	    json(f,
 		"{\"region\":\"eu\",\"version\":2,"
-		"\"release\":%s,\"note\":\"faster\"}",
+		"\"rules\":%s,\"note\":\"faster\"}",
 		release));
 }
 
@@ -94,12 +94,12 @@ rollout_advances_through_steps(void **state)
 	begin_test_rollout(f, "{}");
 	expect_phase(f, 1, ROW_STEP_REPLAY, ROW_IN_PROGRESS);
 	assert_int_equal(leader_set_phase(f, "replay",
-			     "\"to\":\"going\","
+			     "\"to\":\"in_progress\","
 			     "\"next\":true"),
 	    OK);
 	expect_phase(f, 1, ROW_STEP_SHADOW, ROW_IN_PROGRESS);
 	assert_int_equal(leader_set_phase(f, "shadow",
-			     "\"to\":\"going\","
+			     "\"to\":\"in_progress\","
 			     "\"next\":true"),
 	    OK);
 	expect_phase(f, 1, ROW_STEP_CANARY, ROW_IN_PROGRESS);
@@ -109,7 +109,7 @@ rollout_advances_through_steps(void **state)
 			     "\"text\":\"t\""),
 	    ERR_CONFLICT);
 	assert_int_equal(leader_set_phase(f, "canary",
-			     "\"to\":\"going\","
+			     "\"to\":\"in_progress\","
 			     "\"next\":true"),
 	    OK);
 	expect_phase(f, 2, ROW_STEP_ALL, ROW_DONE);
@@ -145,7 +145,7 @@ candidate_controls_only_the_canary(void **state)
 	assert_false(decision_applies(f, WEB, 2, row.rollout.activation));
 	assert_true(decision_applies(f, WEB, 1, row.activation));
 	assert_int_equal(set_phase(f,
-			     "\"to\":\"going\",\"next\":true,"
+			     "\"to\":\"in_progress\",\"next\":true,"
 			     "\"note\":\"n\"")
 			     ->code,
 	    OK);
@@ -225,13 +225,13 @@ failed_step_needs_note_to_advance(void **state)
 			     "\"text\":\"it halves all\""),
 	    OK);
 	expect_phase(f, 1, ROW_STEP_SHADOW, ROW_STOPPED);
-	assert_non_null(strstr(set_phase(f, "\"to\":\"going\"")->text,
+	assert_non_null(strstr(set_phase(f, "\"to\":\"in_progress\"")->text,
 	    "it halves all"));
 	assert_false(active(f).rollout.aborted);
-	assert_int_equal(set_phase(f, "\"to\":\"going\",\"next\":true")->code,
+	assert_int_equal(set_phase(f, "\"to\":\"in_progress\",\"next\":true")->code,
 	    ERR_INVAL);
 	assert_int_equal(set_phase(f,
-			     "\"to\":\"going\",\"next\":true,"
+			     "\"to\":\"in_progress\",\"next\":true,"
 			     "\"note\":\"it is meant\"")
 			     ->code,
 	    OK);
@@ -273,12 +273,12 @@ pause_keeps_step(void **state)
 	begin_test_rollout(f, "{" NO_REPLAY "}");
 	assert_int_equal(set_phase(f, "\"to\":\"waiting\"")->code, OK);
 	assert_int_equal(leader_set_phase(f, "shadow",
-			     "\"to\":\"going\","
+			     "\"to\":\"in_progress\","
 			     "\"next\":true"),
 	    ERR_CONFLICT);
 	expect_phase(f, 1, ROW_STEP_SHADOW, ROW_WAITING);
 	assert_int_equal(set_phase(f, "\"to\":\"waiting\"")->code, ERR_REFUSED);
-	assert_int_equal(set_phase(f, "\"to\":\"going\"")->code, OK);
+	assert_int_equal(set_phase(f, "\"to\":\"in_progress\"")->code, OK);
 	expect_phase(f, 1, ROW_STEP_SHADOW, ROW_IN_PROGRESS);
 }
 
@@ -293,13 +293,13 @@ comparison_is_saved_with_its_step(void **state)
 	revision = status_of(f).revision;
 	found = json(f,
 	    "{\"region\":\"eu\",\"activation\":%llu,\"step\":"
-	    "\"shadow\",\"compared\":{\"seconds\":10,\"first\":7}}",
+	    "\"shadow\",\"comparison\":{\"seconds\":10,\"first\":7}}",
 	    (unsigned long long)active(f).rollout.activation);
 	does(f, STATE_NOTE_ROLLOUT, found);
 	assert_int_equal(active(f).rollout.comparison.seconds, 10);
 	assert_int_equal(status_of(f).revision, revision);
 	assert_int_equal(leader_set_phase(f, "shadow",
-			     "\"to\":\"going\","
+			     "\"to\":\"in_progress\","
 			     "\"next\":true"),
 	    OK);
 	assert_int_equal(active(f).rollout.comparison.seconds, 0);
@@ -314,7 +314,7 @@ push_by_rules(struct fixture *f, char c)
 	does(f, STATE_PUT_BUNDLE,
 	    json(f,
 		"{\"region\":\"eu\",\"sha256\":"
-		"\"%s\",\"size\":1000,\"activate\":true,\"release\":{}}",
+		"\"%s\",\"size\":1000,\"activate\":true,\"rules\":{}}",
 		upload(f, c, 1000)));
 }
 
@@ -338,7 +338,7 @@ push_with_rules_starts_rollout(void **state)
 	assert_false(active(f).rollout.known);
 }
 
-#define PASSED "\"to\":\"going\",\"next\":true,\"verdict\":\"passed\""
+#define PASSED "\"to\":\"in_progress\",\"next\":true,\"verdict\":\"passed\""
 #define FAILED "\"to\":\"stopped\",\"verdict\":\"failed\",\"text\":\"errors\""
 #define INCONCLUSIVE "\"to\":\"waiting\",\"verdict\":\"inconclusive\",\"text\":\"idle\""
 
@@ -452,7 +452,7 @@ old_entries_neither_watch_nor_restore(void **state)
 	does(f, STATE_PUT_TARGET, json(f, "{\"key\":\"" WEB "\",\"spec\":"
 	    "{\"min\":1,\"max\":20,\"replicas\":9}}"));
 	begin_test_rollout(f, "{" NO_REPLAY ",\"shadow\":0}");
-	assert_int_equal(leader_set_phase(f, "canary", "\"to\":\"going\",\"next\":true"), OK);
+	assert_int_equal(leader_set_phase(f, "canary", "\"to\":\"in_progress\",\"next\":true"), OK);
 	assert_int_equal(active(f).rollout.watch_until, 0);
 	assert_false(value_defined(wire_get(active(f).rollout.raw, "verdict")));
 	assert_true(decision_applies(f, WEB, 2, active(f).activation));
@@ -472,7 +472,7 @@ large_evidence_does_not_block_a_rollback(void **state)
 		    "\"step\":\"%s\"}", (unsigned long long)active(f).rollout.activation, step);
 
 		does(f, STATE_NOTE_ROLLOUT, value_object_with(f->arena, args,
-		    value_string_c("compared"), ROW_WRITE(f->arena, rollout_comparison,
+		    value_string_c("comparison"), ROW_WRITE(f->arena, rollout_comparison,
 			.summary = value_string_c(arena_printf(f->arena, "%23000d", i)))));
 		assert_int_equal(leader_set_phase(f, step,
 		    i == ROW_STEP_ALL ? FAILED : PASSED), OK);
