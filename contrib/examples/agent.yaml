@@ -135,10 +135,10 @@
 #    - {match: mail.waiting, target: mailer, signal: gauge,
 #       name: queue_depth}     # merged as set in the target's `gauges`
 #    - {match: shop.latency, tags: {to: payments*}, circuit: payments,
-#       signal: calls, slow_ms: 500}
+#       signal: calls, slow_call_duration: 500ms}
 #  scrape:                       # Prometheus text or OpenMetrics
 #  - url: http://127.0.0.1:9100/metrics
-#    interval_s: 5s
+#    interval: 5s
 #    rules:
 #    - {match: http_requests_total, target: web, signal: requests}
 #    - {match: http_requests_total, tags: {code: 5*}, target: web,
@@ -153,7 +153,7 @@
 #  otlp:                         # OpenTelemetry, over HTTP or gRPC
 #    rules:
 #    - {match: http.server.request.duration, signal: calls,
-#       target: '${service.name}', slow_ms: 500}
+#       target: '${service.name}', slow_call_duration: 500ms}
 #  cgroup:
 #  - {path: /sys/fs/cgroup/system.slice/web.service, target: web}
 #  process:

@@ -134,14 +134,14 @@ test_an_idle_service_stays_half_open if {
 # The service loses 70% of its capacity for 20 s. Clients that try three times keep it
 # overloaded, unless the circuit limits calls to what it can serve.
 storm := {
-	"length_s": 120,
-	"from_s": 10,
-	"to_s": 120,
+	"duration": "2m",
+	"from": "10s",
+	"to": "2m",
 	"load": 52,
 	"capacity": 20,
 	"instances": 3,
 	"tries": 3,
-	"events": [{"from_s": 10, "to_s": 30, "capacity": 0.3}],
+	"events": [{"from": "10s", "to": "30s", "capacity": 0.3}],
 	"target": {"min": 3, "max": 3},
 }
 

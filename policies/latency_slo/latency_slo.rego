@@ -1,7 +1,7 @@
 # Scales on the error budget burn rate of a latency SLO (multi-window burn rate).
 #
 # The objective is the share of calls that must be fast, as defined by a source's
-# `slow_ms`. The budget is 1 minus the objective, and a burn rate of 1 spends exactly
+# `slow_call_duration`. The budget is 1 minus the objective, and a burn rate of 1 spends exactly
 # that. A burn counts if a long window shows that it is significant and a short window
 # shows that it continues.
 #
@@ -21,9 +21,9 @@ defaults := {
 	"fast": 14.4,
 	"fast_step": 0.5,
 	# The slow burn rate, over optional Prometheus queries. It adds one replica
-	# every `slow_every_s`.
+	# every `slow_interval`.
 	"slow": 6,
-	"slow_every_s": 1800,
+	"slow_interval": "30m",
 	# Below this burn rate, the replicas that the load does not need are removed.
 	"low": 0.5,
 	# The CPU utilization for which the target is sized.
@@ -144,7 +144,7 @@ for_burn := now + burn_step if {
 	not grew_in_short
 } else := now + 1 if {
 	slow_burn
-	not grew_within(config.slow_every_s)
+	not grew_within(time.parse_duration_ns(config.slow_interval) / 1000000000)
 } else := 0
 
 # Undefined without call metrics or observed replicas.

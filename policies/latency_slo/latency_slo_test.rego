@@ -136,3 +136,18 @@ test_entry_of_the_namespace_takes_precedence if {
 			with data.slo as {"web": {"fast": 1}, "shop/web": {"fast": 2}}
 	}
 }
+
+# An unknown name or a duration without a unit would silently change the response to a burn.
+valid_objectives if {
+	every objective in latency_slo.objectives {
+		object.keys(objective) - object.keys(latency_slo.defaults) == set()
+		time.parse_duration_ns(object.union(latency_slo.defaults, objective).slow_interval)
+	}
+}
+
+test_objectives_of_this_bundle_have_known_names_and_units if valid_objectives
+
+test_invalid_objective_is_detected if {
+	not valid_objectives with data.slo as {"*": {"slow_interval": 1800}}
+	not valid_objectives with data.slo as {"*": {"objectiv": 0.9}}
+}

@@ -2,7 +2,7 @@
 #
 # data.queues describes one worker, for all deployments ("*") and by name:
 #
-#   {"*": {"drain_s": 120}, "mailer": {"rate": 5, "age_s": 600}}
+#   {"*": {"drain": "2m"}, "mailer": {"rate": 5, "max_age": "10m"}}
 #
 # input.metrics.queue_depth comes from a Prometheus query or a gauge. Without it there
 # is no proposal, because an unknown depth is not an empty queue. Busy workers are never
@@ -12,8 +12,8 @@ package queue_depth
 
 defaults := {
 	"rate": 1, # Messages per second per worker.
-	"drain_s": 60, # Time in which to drain the backlog.
-	"age_s": 300, # Older messages add workers.
+	"drain": "1m", # Time in which to drain the backlog.
+	"max_age": "5m", # Older messages add workers.
 	"low": 0.8, # No scale-in above this share of the workers.
 	"idle_cpu": 0.1, # CPU utilization of an idle worker.
 }
@@ -27,6 +27,8 @@ all := object.union(defaults, object.get(queues, "*", {}))
 config := object.union(all, own) if own := queues[concat("/", [input.namespace, input.deployment])]
 
 else := object.union(all, object.get(queues, input.deployment, {}))
+
+seconds(duration) := time.parse_duration_ns(duration) / 1000000000
 
 now := input.current_replicas
 
@@ -42,7 +44,7 @@ arrivals := metrics.queue_in_rate if {
 	is_number(metrics.queue_in_rate)
 } else := object.get(metrics, "request_rate", 0)
 
-needed := ceil((arrivals + (metrics.queue_depth / config.drain_s)) / config.rate)
+needed := ceil((arrivals + (metrics.queue_depth / seconds(config.drain))) / config.rate)
 
 # Keeps the current count if `n` is only slightly lower.
 steady(n) := now if {
@@ -75,7 +77,7 @@ proposals["age"] := now + 1 if {
 	old
 }
 
-old if metrics.queue_age_s > config.age_s
+old if metrics.queue_age_s > seconds(config.max_age)
 
 reasons contains sprintf("%v messages queued, %v arriving per second", [round(metrics.queue_depth), round(arrivals * 10) / 10])
 

@@ -2,7 +2,7 @@ package queue_depth_test
 
 import data.queue_depth
 
-queues := {"*": {"rate": 2, "drain_s": 10}, "mailer": {"rate": 5, "drain_s": 100}}
+queues := {"*": {"rate": 2, "drain": "10s"}, "mailer": {"rate": 5, "drain": "100s"}}
 
 request(name, metrics) := {"deployment": name, "current_replicas": 4, "metrics": metrics}
 
@@ -92,4 +92,21 @@ test_entry_of_the_namespace_takes_precedence if {
 		queue_depth.config.rate == expected with input as {"namespace": namespace, "deployment": "web"}
 			with data.queues as {"web": {"rate": 1}, "shop/web": {"rate": 2}}
 	}
+}
+
+# An unknown name or a duration without a unit would silently disable a proposal.
+valid_queues if {
+	every queue in queue_depth.queues {
+		object.keys(queue) - object.keys(queue_depth.defaults) == set()
+		config := object.union(queue_depth.defaults, queue)
+		queue_depth.seconds(config.drain) > 0
+		queue_depth.seconds(config.max_age) > 0
+	}
+}
+
+test_queues_of_this_bundle_have_known_names_and_units if valid_queues
+
+test_invalid_queue_is_detected if {
+	not valid_queues with data.queues as {"*": {"drain": 120}}
+	not valid_queues with data.queues as {"*": {"drian": "2m"}}
 }

@@ -8,8 +8,8 @@ package recovery
 import data.circuit_breaker
 
 defaults := [
-	{"after_s": 5, "priority": 0},
-	{"after_s": 10, "priority": 1},
+	{"after": "5s", "priority": 0},
+	{"after": "10s", "priority": 1},
 ]
 
 steps := data.steps if {
@@ -18,7 +18,7 @@ steps := data.steps if {
 
 open := circuit_breaker.open
 
-waited_s := (time.parse_rfc3339_ns(input.time) - time.parse_rfc3339_ns(input.circuit.since)) / 1000000000
+waited_ns := time.parse_rfc3339_ns(input.time) - time.parse_rfc3339_ns(input.circuit.since)
 
 default allow := false
 
@@ -26,7 +26,7 @@ allow if {
 	input.circuit.state == "half_open"
 	is_number(input.request.metadata.priority)
 	some step in steps
-	waited_s >= step.after_s
+	waited_ns >= time.parse_duration_ns(step.after)
 	input.request.metadata.priority <= step.priority
 }
 

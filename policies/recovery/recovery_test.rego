@@ -33,7 +33,7 @@ test_request_without_priority_is_rejected if {
 
 test_steps_come_from_data if {
 	recovery.allow with input as call("half_open", 1, {"priority": 7})
-		with data.steps as [{"after_s": 1, "priority": 9}]
+		with data.steps as [{"after": "1s", "priority": 9}]
 }
 
 test_it_opens_as_any_circuit_does if {
@@ -45,3 +45,14 @@ test_reason_depends_on_the_state if {
 	recovery.reason == "recovering" with input as call("half_open", 1, {}) with data.thresholds as {}
 	recovery.reason == "error_rate_too_high" with input as call("open", 1, {}) with data.thresholds as {}
 }
+
+# A step whose duration has no unit would never begin.
+valid_steps if {
+	every step in recovery.steps {
+		time.parse_duration_ns(step.after) >= 0
+	}
+}
+
+test_steps_of_this_bundle_have_units if valid_steps
+
+test_invalid_step_is_detected if not valid_steps with data.steps as [{"after": 5, "priority": 0}]

@@ -89,14 +89,14 @@ test_high_latency_blocks_scale_in if {
 # flapping.
 test_flash_crowd_is_served if {
 	crowd := {
-		"length_s": 360,
-		"from_s": 60,
-		"to_s": 360,
+		"duration": "6m",
+		"from": "60s",
+		"to": "6m",
 		"load": 20,
 		"capacity": 10,
 		"instances": 3,
-		"start_s": 20,
-		"events": [{"from_s": 60, "load": 3, "over_s": 60}],
+		"startup": "20s",
+		"events": [{"from": "60s", "load": 3, "ramp": "60s"}],
 		"target": {"entry": "tracking", "min": 2, "max": 40},
 	}
 	result := regent.simulate(crowd) with data.tracked as {"*": {"request_rate": 7}} with data.regent as {}

@@ -50,26 +50,39 @@ parse_text(struct str text, int64_t *ret_ns)
 }
 
 enum err
-duration_read(struct value v, const char *name, int64_t unit_ns, int64_t min, int64_t max,
-    int64_t *ret, struct diag *diag)
+duration_read_ns(struct value v, const char *name, int64_t usual_unit_ns, int64_t min_ns,
+    int64_t max_ns, int64_t *ret_ns, struct diag *diag)
 {
 	int64_t ns = 0;
 
 	if (value_is_number(v) && value_to_double(v) != 0)
 		return err_set(diag, ERR_INVAL, "%s: %.10g needs a unit, as in %.10g%s", name,
-		    value_to_double(v), value_to_double(v), units[unit_index(unit_ns)].name);
+		    value_to_double(v), value_to_double(v), units[unit_index(usual_unit_ns)].name);
 	if (!value_is_number(v) && v.tag != VALUE_STRING)
 		return err_set(diag, ERR_INVAL, "%s: expected a duration such as 500ms, 30s or 5m, "
 		    "got %s", name, value_type_name(v));
 	if (v.tag == VALUE_STRING && !parse_text(value_str(v), &ns))
 		return err_set(diag, ERR_INVAL, "%s: expected a duration such as 500ms, 30s or 5m",
 		    name);
-	if (ns % unit_ns != 0)
+	if (ns < min_ns || ns > max_ns)
+		return err_set(diag, ERR_INVAL, "%s: %s is not between %s and %s", name,
+		    DURATION_TEXT(ns), DURATION_TEXT(min_ns), DURATION_TEXT(max_ns));
+	*ret_ns = ns;
+	return OK;
+}
+
+enum err
+duration_read(struct value v, const char *name, int64_t unit_ns, int64_t min, int64_t max,
+    int64_t *ret, struct diag *diag)
+{
+	int64_t ns;
+	enum err e;
+
+	if (v.tag == VALUE_STRING && parse_text(value_str(v), &ns) && ns % unit_ns != 0)
 		return err_set(diag, ERR_INVAL, "%s: %s is not a multiple of %s", name,
 		    DURATION_TEXT(ns), DURATION_TEXT(unit_ns));
-	if (ns / unit_ns < min || ns / unit_ns > max)
-		return err_set(diag, ERR_INVAL, "%s: %s is not between %s and %s", name,
-		    DURATION_TEXT(ns), DURATION_TEXT(min * unit_ns), DURATION_TEXT(max * unit_ns));
-	*ret = ns / unit_ns;
-	return OK;
+	e = duration_read_ns(v, name, unit_ns, min * unit_ns, max * unit_ns, &ns, diag);
+	if (e == OK)
+		*ret = ns / unit_ns;
+	return e;
 }

@@ -16,6 +16,20 @@ enum { DURATION_TEXT_MAX = 24 }; /* A sign, 19 digits, a unit and the NUL. */
 MUST_CHECK enum err duration_read(struct value v, const char *name, int64_t unit_ns, int64_t min,
     int64_t max, int64_t *ret, struct diag *diag);
 
+/* Works like duration_read(), but keeps the default in *value if `v` is undefined or null. */
+static inline MUST_CHECK enum err
+duration_read_optional(struct value v, const char *name, int64_t unit_ns, int64_t min,
+    int64_t max, int64_t *value, struct diag *diag)
+{
+	return !value_defined(v) || v.tag == VALUE_NULL ? OK :
+	    duration_read(v, name, unit_ns, min, max, value, diag);
+}
+
+/* Works like duration_read(), but in nanoseconds. `usual_unit_ns` is only the unit that the
+ * message suggests for a bare number. */
+MUST_CHECK enum err duration_read_ns(struct value v, const char *name, int64_t usual_unit_ns,
+    int64_t min_ns, int64_t max_ns, int64_t *ret_ns, struct diag *diag);
+
 /* Writes the exact duration in the largest unit that divides it, such as 1500ms, 90s or 5m,
  * and returns `out`. Zero is 0s. */
 const char *duration_format(int64_t ns, char out[DURATION_TEXT_MAX]);

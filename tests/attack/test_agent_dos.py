@@ -74,7 +74,7 @@ def test_pid_file_replaced_by_fifo_does_not_block_agent(make_fleet, tmp_path):
     pid.write_text(str(os.getpid()))
     config = tmp_path / "agent.yaml"
     config.write_text(f"sources: {{process: [{{pid_file: '{pid}', target: web,"
-                      " interval_s: 1}]}\n")
+                      " interval: 1s}]}\n")
     agent = fleet.agent("n1", "eu", "--config", str(config))
     wait_until(lambda: http_get(agent.http, "/health")[0], 20, "the daemon responds")
     os.mkfifo(tmp_path / "new")

@@ -11,15 +11,15 @@ REGENT = os.path.abspath(os.path.join(os.environ.get("builddir", "."),
                                       "regent"))
 
 SCENARIOS = """\
-all: {load: 60, capacity: 20, instances: 4, start_s: 10, length_s: 300, to_s: 300}
+all: {load: 60, capacity: 20, instances: 4, startup: 10s, duration: 5m, to: 5m}
 scenarios:
   crowd:
     about: three times as many calls <at once>
-    events: [{from_s: 60, load: 3}]
+    events: [{from: 60s, load: 3}]
   leaderless:
     events:
-      - {from_s: 60, load: 3}
-      - {from_s: 50, to_s: 200, leaderless: true}
+      - {from: 60s, load: 3}
+      - {from: 50s, to: 200s, leaderless: true}
 """
 SCALING = """\
 package scaling
@@ -161,8 +161,8 @@ desired_replicas := 40 if {
 
 
 def one_scenario(folder, policy="grows", **keys):
-    scenario = {"load": 60, "capacity": 20, "instances": 6, "agents": 3, "start_s": 10,
-                "length_s": 240, "to_s": 240, "target": {"min": 6, "max": 6}, **keys}
+    scenario = {"load": 60, "capacity": 20, "instances": 6, "agents": 3, "startup": "10s",
+                "duration": "4m", "to": "4m", "target": {"min": 6, "max": 6}, **keys}
     (folder / "one.json").write_text(json.dumps({"scenarios": {"one": scenario}}))
     done = simulate(folder, "one.json", *([policy] if policy else []), "--json")
     assert done.returncode == 0, done.stderr
@@ -175,14 +175,14 @@ def test_scenario_without_a_bundle_uses_the_built_in_policy(folder):
 
 
 def test_slow_probes_close_the_circuit(folder):
-    run = one_scenario(folder, events=[{"from_s": 30, "to_s": 60, "refuses": True},
-                                       {"from_s": 30, "slower_s": 0.7}])
+    run = one_scenario(folder, events=[{"from": "30s", "to": "60s", "refuses": True},
+                                       {"from": "30s", "added_latency": "700ms"}])
     assert run["opened"] >= 1 and run["decisions"][-1]["after"] == "closed"
     assert 700 < run["p50_latency_ms"] <= run["p99_latency_ms"] < 1020
 
 
 def test_observed_circuit_denies_nothing(folder):
-    run = one_scenario(folder, circuit={"mode": "observe"}, events=[{"from_s": 30, "fails": 1}])
+    run = one_scenario(folder, circuit={"mode": "observe"}, events=[{"from": "30s", "fails": 1}])
     assert run["opened"] >= 1 and run["denied"] == 0
 
 
@@ -191,7 +191,7 @@ def test_rejections_count_only_for_the_same_service(folder, service, grows):
     (folder / "grows" / "scaling.rego").write_text(
         "package scaling\ndesired_replicas := 9 if input.metrics.rejected_rate > 0\n")
     run = one_scenario(folder, target={"max": 20, "service": "shop"}, circuit={"service": service},
-                       events=[{"from_s": 30, "fails": 1}])
+                       events=[{"from": "30s", "fails": 1}])
     assert run["denied"] > 0 and (run["changes"] > 0) == grows
 
 

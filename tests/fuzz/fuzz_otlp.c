@@ -10,7 +10,7 @@ static const char yaml[] =
     "rules:\n"
     "- {match: '*_total', target: '${job}', signal: requests}\n"
     "- {match: '*', tags: {code: '5*'}, target: t, signal: errors}\n"
-    "- {match: '*', target: t, signal: calls, slow_ms: 10}\n"
+    "- {match: '*', target: t, signal: calls, slow_call_duration: 10ms}\n"
     "- {match: '*', circuit: '$1${job}', signal: latency, unit: us}\n"
     "- {match: '*', target: t, signal: cpu}\n"
     "- {match: '*', target: t, signal: gauge, name: g}\n";

@@ -11,7 +11,7 @@ static const char yaml[] =
     "  rules:\n"
     "  - {match: '*_total', target: '${job}', signal: requests}\n"
     "  - {match: '*', tags: {code: '5*'}, target: t, signal: errors}\n"
-    "  - {match: d, target: t, signal: calls, slow_ms: 10}\n"
+    "  - {match: d, target: t, signal: calls, slow_call_duration: 10ms}\n"
     "  - {match: d, circuit: '$1${job}', signal: latency, unit: us}\n"
     "  - {match: '*', target: t, signal: cpu}\n"
     "  - {match: g, target: t, signal: memory, counter: true}\n"

@@ -11,7 +11,7 @@ static const char yaml[] =
     "- {match: '*.*.x*', target: '$1$2', signal: failures}\n"
     "- {match: '*', tags: {a: '*b*', c: '*'}, circuit: '${c}',"
     "   signal: errors}\n"
-    "- {match: '*', target: t, signal: calls, slow_ms: 10}\n"
+    "- {match: '*', target: t, signal: calls, slow_call_duration: 10ms}\n"
     "- {match: '*', target: t, signal: cpu}\n"
     "- {match: 'n', target: '${c}', signal: replicas}\n";
 

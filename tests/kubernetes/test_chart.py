@@ -75,6 +75,7 @@ def test_chart_passes_lint_and_renders_deterministically(args):
     ("controler.replicas=3", "controler"), ("controller.replicas=2", "replicas"),
     ("region=EU/1", "region"), ("certificates.provider=none", "provider"),
     ("controller.config.peers=x", "peers"), ("prometheus.servers.a.pkiSecret=x", "url"),
+    ("controller.restartWait=180", "such as 180s"), ("controller.restartWait=61m", "at most 1h"),
     ("controller.enabled=false", "agent.controllers"),
     ("controller.enabled=false,agent.controllers={a}", "agent.existingSecret"),
     ("controller.remoteRegions={default}", "remoteRegions")])

@@ -50,7 +50,7 @@ class Shop:
                    "target": "payments", "signal": "requests"}
         config = write(folder, "agent.yaml", json.dumps({"sources": {"scrape": [{
             "url": f"http://127.0.0.1:{self.envoy.http}/stats/prometheus",
-            "interval_s": 1, "rules": [counted]}]}}))
+            "interval": "1s", "rules": [counted]}]}}))
         self.agent = fleet.agent(
             "n1", "eu", "--config", config,
             "--grpc-address", f"127.0.0.1:{grpc_port}", *plane.agent_flags(), hook=())

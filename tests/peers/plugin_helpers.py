@@ -17,7 +17,7 @@ def guide(name):
 def conformance(*args, env=None):
     """Runs the conformance test. Returns its exit status, and its lines by their first word."""
     result = subprocess.run(
-        [sys.executable, "-m", "regent_plugins.conformance", "--timeout", str(30 * SLOW),
+        [sys.executable, "-m", "regent_plugins.conformance", "--timeout", f"{30 * SLOW}s",
          *map(str, args)], env={**os.environ, "PYTHONPATH": PACKAGE, **(env or {})},
         stdout=subprocess.PIPE, text=True, timeout=300 * SLOW)
     lines = {"ok": [], "skip": [], "FAIL": []}

@@ -38,7 +38,7 @@ class PluginProcess:
 
     def check_conformance(self, resource):
         """Fails unless the plugin passes the conformance test. Returns the passed checks."""
-        status, lines = conformance("--resource", resource, "--allow-scale", "--timeout", 120,
+        status, lines = conformance("--resource", resource, "--allow-scale", "--timeout", "2m",
                                     "--", *self.command, env=self.env)
         assert status == 0, lines
         return lines["ok"]

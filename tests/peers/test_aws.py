@@ -130,7 +130,7 @@ def test_plugin_conforms(aws, name, create):
     resource = getattr(aws, create)(name)
     aws.session.client("sqs").create_queue(QueueName="empty")
     status, lines = conformance("--resource", resource, "--allow-scale", "--metric", "sqs/messages",
-                                "--selector", "queue=empty", "--timeout", 120, "--",
+                                "--selector", "queue=empty", "--timeout", "2m", "--",
                                 *PATIENT_COMMAND, env=aws.env)
     assert status == 0 and not lines["skip"] and aws.size(resource) == 2, lines
 
@@ -466,7 +466,7 @@ def test_cloudwatch_value_is_the_newest_and_expires(aws, plugin, clock):
         put_metric(aws, clock.s - age, value, Pool="a")
     metric = "cloudwatch/Shop/Web/Load"
     queries = [(metric, "Pool=a"), (metric, "Pool=a,stat=Sum"), (metric, "Pool=b"),
-               (metric, "Pool="), (metric, "Pool=a,stat=Mean"), (metric, "Pool=a,period=7")]
+               (metric, "Pool="), (metric, "Pool=a,stat=Mean"), (metric, "Pool=a,period=60")]
     for _ in range(2):
         assert read(plugin, *queries) == [20, 50, *["error"] * 4]
     assert aws.calls == ["cloudwatch:GetMetricData"]

@@ -351,7 +351,7 @@ def test_action_requires_role_and_note(backend, chromium):
     chromium.wait_for_text("Done", "#toast")
     (path, headers, body), = backend.posted
     assert path == "/v1/regent/actions/force" and headers["Regent-Act"] == "1"
-    assert body == {"key": PAYMENTS, "state": "open", "for_s": 3600,
+    assert body == {"key": PAYMENTS, "state": "open", "for": "1h",
                     "note": "incident 42"}
 
 

@@ -100,5 +100,5 @@ def test_broken_plugin_fails(tmp_path, old, new, message):
                          ids=["no newline", "one line per read", "no effect", "no exit"])
 def test_hanging_plugin_fails(tmp_path, old, new):
     assert COMPLETE.count(old) == 1
-    status, lines = run(tmp_path, COMPLETE.replace(old, new), "--allow-scale", "--timeout", "1")
+    status, lines = run(tmp_path, COMPLETE.replace(old, new), "--allow-scale", "--timeout", "1s")
     assert status == 1 and lines["FAIL"], lines

@@ -334,14 +334,14 @@ def test_setup_gives_away_only_a_dedicated_directory(tmp_path):
 
 
 @pytest.mark.parametrize("changes, error", [
-    ({"prot": 1}, "prot"),
+    ({"prot": 1}, 'did you mean "port"'),
     ({"unit": "a@.service"}, "either unit or command"),
     ({"command": "true"}, "must contain {port}"),
     ({"port": 9001}, "pools[0] has the same port"),
     ({"target": "eu/shop/pool/a"}, "pools[0] has the same target"),
     ({"backend": "a; shutdown"}, "backend must be a name"),
-    ({"drain_timeout": "soon"}, "such as 30s"),
-    ({"stop_timeout": "0s"}, "such as 30m"),
+    ({"drain_timeout": 30}, "as in 30s"),
+    ({"stop_timeout": "0s"}, "stop_timeout: 0s is not between"),
     ({"busy_file": "/{replica}"}, "is for workers"),
     ({"port": None, "haproxy": None}, "{port} requires port"),
     ({"port": None, "haproxy": None, "command": "true", "drain_timeout": "1s"}, "stop_timeout"),

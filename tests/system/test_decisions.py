@@ -230,7 +230,7 @@ def test_queue_depth_from_two_agents_scales_target(fleet, tmp_path):
         "rego_version": 1,
         "metadata": {"regent": {"scaling": "queue_depth"}}}))
     write(bundle, "data.json", json.dumps({
-        "queues": {"*": {"rate": 10, "drain_s": 10}}}))
+        "queues": {"*": {"rate": 10, "drain": "10s"}}}))
     push(fleet, bundle, "g1")
     key = "g1/shop/deployment/mailer"
     put(fleet, "target", key, min=1, max=20, replicas=1,
@@ -240,7 +240,7 @@ def test_queue_depth_from_two_agents_scales_target(fleet, tmp_path):
     server = HttpServer("text/plain")
     config = write(str(tmp_path), "agent.yaml", json.dumps({"sources": {
         "scrape": [{"url": f"http://127.0.0.1:{server.port}/metrics",
-                    "interval_s": 1, "rules": [
+                    "interval": "1s", "rules": [
                         {"match": "jobs_waiting", "target": "mailer",
                          "signal": "gauge", "name": "queue_depth"}]}]}}))
     server.body = (b"# TYPE jobs_waiting gauge\n"

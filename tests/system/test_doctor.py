@@ -139,7 +139,7 @@ def dead_exporter(fleet, c):
     with contextlib.closing(HttpServer("text/plain")) as exporter:
         def configure(port):
             return write(fleet.home, "scrape.yaml", json.dumps({"sources": {"scrape": [{
-                "url": f"http://user:hunter2@127.0.0.1:{port}/", "interval_s": 1,
+                "url": f"http://user:hunter2@127.0.0.1:{port}/", "interval": "1s",
                 "rules": [{"match": "calls", "target": "web", "signal": "requests"}]}]}}))
         port, exporter.status = free_port(), 500
         agent = start_agent(fleet, "scrape", "--config", configure(port))

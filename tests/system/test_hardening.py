@@ -34,7 +34,7 @@ def test_password_in_a_url_is_used_but_never_shown(dev):
     server = HttpServer("text/plain")
     url = f"http://ann:hunter2@127.0.0.1:{server.port}/metrics?api_key=hunter2"
     agent = dev.agent("scraper", "eu", "--sources", json.dumps({"scrape": [{
-        "url": url, "interval_s": 1,
+        "url": url, "interval": "1s",
         "rules": [{"match": "a", "target": "web", "signal": "requests"}]}]}))
     try:
         wait_until(lambda: server.n_requests, 30, "a scrape")

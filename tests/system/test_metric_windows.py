@@ -231,7 +231,7 @@ def test_failed_scrape_is_shown_and_blocks_scale_in(make_fleet, tmp_path):
     exporter.body = b"# TYPE calls counter\ncalls 0\n"
     fleet.agent("a1", "eu", "--config", write(str(tmp_path), "agent.yaml", json.dumps({
         "sources": {
-            "scrape": [{"url": exporter.url, "interval_s": 1, "rules": [
+            "scrape": [{"url": exporter.url, "interval": "1s", "rules": [
                 {"match": "calls", "target": "web", "signal": "requests"}]}],
             "statsd": {"socket": socket_path, "rules": [
                 {"match": "cpu", "target": "web", "signal": "cpu"}]}}})))

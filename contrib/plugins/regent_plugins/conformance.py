@@ -6,6 +6,7 @@ import argparse
 import json
 import math
 import queue
+import re
 import subprocess
 import sys
 import threading
@@ -17,6 +18,7 @@ LINE_MAX = 1 << 20
 BATCH_MAX = 500
 INTERVAL_MAX_S = 15
 RETRY_S = 0.5
+UNITS_S = {"ms": 0.001, "s": 1, "m": 60, "h": 3600}
 MISSING = "regent-conformance-missing"
 # A plugin may store the token. These are below any of a cluster, so they lock no agent out.
 OLD_TOKEN, TOKEN = 1, 2
@@ -359,6 +361,14 @@ def run_checks(session):
     return failed
 
 
+def duration_s(text):
+    """Returns a duration such as 30s or 1m30s in seconds."""
+    part = r"(\d*\.?\d+)(ms|s|m|h)"
+    if not re.fullmatch(f"({part})+", text):
+        raise argparse.ArgumentTypeError("expected a duration with a unit, such as 30s or 2m")
+    return sum(float(number) * UNITS_S[unit] for number, unit in re.findall(part, text))
+
+
 def main():
     parser = argparse.ArgumentParser(
         prog="regent-plugin-conformance", usage="%(prog)s [OPTION...] -- COMMAND...",
@@ -369,8 +379,8 @@ def main():
                         help="add one replica to the resource, and remove one again")
     parser.add_argument("--metric", help="read this existing metric")
     parser.add_argument("--selector", help="send this selector with the metric")
-    parser.add_argument("--timeout", type=float, default=30, metavar="SECONDS",
-                        help="wait this long for a response or a change (default: 30)")
+    parser.add_argument("--timeout", type=duration_s, default="30s", metavar="DURATION",
+                        help="wait this long for a response or a change (default: 30s)")
     parser.add_argument("command", nargs="+", metavar="COMMAND", help="the plugin and its arguments")
     options = parser.parse_args()
     if options.allow_scale and options.resource is None:

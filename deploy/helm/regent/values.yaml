@@ -35,7 +35,7 @@ controller:
   # With OnDelete, an upgrade restarts no controller until you delete its pod.
   updateStrategy: RollingUpdate
   # Members restart one after another. Each waits at most this long for its turn.
-  restartWaitSeconds: 180
+  restartWait: 3m
   persistence:
     size: 10Gi
     storageClass: "" # The default is the cluster's default class.

@@ -55,7 +55,8 @@ refresh(struct managed_target *target, const struct row_target *row)
 	struct kubernetes_target *kube = target->state;
 
 	kube->may_wake = row->spec.min == 0 || row->desired == 0 ||
-	    target->override_revision != 0 || scaling_spec_paused_replicas(&row->spec) != UINT64_MAX;
+	    target->override_revision != 0 ||
+	    scaling_spec_paused_replicas(&row->spec) != UINT64_MAX;
 	track(target);
 	if (!target->enforce || target->takeover.id == 0)
 		update_takeover(target, kube->workload);

@@ -252,7 +252,7 @@ static const struct config_section agent_sections[] = {
 	    "  otlp:\n"
 	    "    rules:\n"
 	    "    - {match: http.server.request.duration, signal: calls,\n"
-	    "       target: '${service.name}', slow_ms: 500}\n" },
+	    "       target: '${service.name}', slow_call_duration: 500ms}\n" },
 	{ "DECISION LOG", DECISION_LOG_MANUAL, DECISION_LOG_EXAMPLE },
 	{ "OPENTELEMETRY EXPORT", OTLP_EXPORT_MANUAL, OTLP_EXPORT_EXAMPLE },
 	{ 0 },

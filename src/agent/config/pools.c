@@ -6,10 +6,12 @@
 #include <unistd.h>
 
 #include "api/wire/wire.h"
+#include "value/duration.h"
 
 enum {
 	POOLS_MAX = 64,
 	POOL_PORTS_MAX = 256,
+	TIMEOUT_MAX_S = 365 * 86400, /* As good as no timeout. */
 	READY_TIMEOUT_S = 60, /* Default. */
 	DRAIN_TIMEOUT_S = 30, /* Default. */
 	/* Default. Brokers give up on a job no later: Celery's visibility timeout is an hour. */
@@ -30,9 +32,9 @@ enum {
 	FIELD(nginx, STR, OPTIONAL, "file with the servers of an nginx upstream") \
 	FIELD(reload, ANY, OPTIONAL, "command that reloads nginx") \
 	FIELD(health, STR, OPTIONAL, "path of the readiness check") \
-	FIELD(ready_timeout, STR, OPTIONAL, "duration until an unready replica is reported") \
-	FIELD(drain_timeout, STR, OPTIONAL, "longest duration of a drain") \
-	FIELD(stop_timeout, STR, OPTIONAL, "duration from SIGTERM to SIGKILL") \
+	FIELD(ready_timeout, DURATION, OPTIONAL, "duration until an unready replica is reported") \
+	FIELD(drain_timeout, DURATION, OPTIONAL, "longest duration of a drain") \
+	FIELD(stop_timeout, DURATION, OPTIONAL, "duration from SIGTERM to SIGKILL") \
 	FIELD(busy_file, STR, OPTIONAL, "file that exists while a worker has a job")
 WIRE_STRUCT(pool_entry, POOL_KEYS)
 
@@ -71,11 +73,10 @@ is_command(struct value command, struct str needle)
 	return found;
 }
 
-/* Returns a duration in seconds, or 0 if it is invalid. */
-static int64_t
-duration_s(struct str text, int64_t seconds)
+static bool
+is_set(struct value v)
 {
-	return text.p == NULL || clock_parse_duration_in(text, "s", &seconds) ? seconds : 0;
+	return value_defined(v) && v.tag != VALUE_NULL;
 }
 
 static bool
@@ -93,7 +94,7 @@ workers_error(const struct pool_entry *pool)
 	if (is_command(pool->command, STR("{port}")))
 		return "{port} requires port; the number of a worker is {replica}";
 	if (pool->backend.p != NULL || value_defined(pool->reload) || pool->health.p != NULL ||
-	    pool->ready_timeout.p != NULL || pool->drain_timeout.p != NULL)
+	    is_set(pool->ready_timeout) || is_set(pool->drain_timeout))
 		return "backend, reload, health, ready_timeout and drain_timeout require a proxy; "
 		    "a worker has stop_timeout to finish its job";
 	if (pool->busy_file.p != NULL && (!str_starts_with(pool->busy_file, STR("/")) ||
@@ -125,8 +126,6 @@ servers_error(const struct pool_entry *pool)
 	if (pool->health.p != NULL && (!str_starts_with(pool->health, STR("/")) ||
 	    !is_word(pool->health, "/-_.~%?=&:,+")))
 		return "health must be a path, such as /health";
-	if (duration_s(pool->ready_timeout, 1) <= 0 || duration_s(pool->drain_timeout, 1) <= 0)
-		return "ready_timeout and drain_timeout take whole seconds, such as 30s";
 	return NULL;
 }
 
@@ -143,8 +142,6 @@ entry_error(const struct pool_entry *pool)
 	if (has_unit && (!is_word(pool->unit, "@-_.:") ||
 	    !str_ends_with(pool->unit, STR("@.service"))))
 		return "unit must be a template, such as checkout@.service";
-	if (duration_s(pool->stop_timeout, 1) <= 0)
-		return "stop_timeout takes whole seconds, such as 30m";
 	return has_workers(pool) ? workers_error(pool) : servers_error(pool);
 }
 
@@ -173,6 +170,30 @@ directory_name(struct arena *arena, const struct pool_entry *pool)
 	for (char *slash = name; (slash = strchr(slash, '/')) != NULL;)
 		*slash = '+';
 	return name;
+}
+
+/* Sets each timeout of the hook's argument `v` to a number of seconds. */
+static enum err
+convert_timeouts(struct arena *arena, const struct pool_entry *pool, const char *where,
+    struct value *v, struct diag *diag)
+{
+	struct {
+		const char *name;
+		int64_t seconds;
+	} timeouts[] = { { "ready_timeout", READY_TIMEOUT_S }, { "drain_timeout", DRAIN_TIMEOUT_S },
+		{ "stop_timeout", has_workers(pool) || pool->unit.p != NULL ? STOP_TIMEOUT_S :
+		    SERVER_STOP_TIMEOUT_S } };
+	enum err e = OK;
+
+	for (size_t i = 0; e == OK && i < ARRAY_LEN(timeouts); i++) {
+		const char *name = timeouts[i].name;
+
+		e = duration_read_optional(wire_get(*v, name), arena_printf(arena, "%s: %s", where,
+		    name), NS_PER_S, 1, TIMEOUT_MAX_S, &timeouts[i].seconds, diag);
+		*v = value_object_with(arena, *v, value_string_c(name),
+		    value_int(timeouts[i].seconds));
+	}
+	return e;
 }
 
 static enum err
@@ -206,13 +227,9 @@ parse_entry(struct arena *arena, const struct agent_config *config, uint32_t ind
 	    has_workers(&pool) ? POOL_WORKERS_MAX + 1 : end_port));
 	v = value_object_with(arena, v, value_string_c("directory"), value_string_c(
 	    arena_printf(arena, "%s/pools/%s", config->data_dir, directory_name(arena, &pool))));
-	v = value_object_with(arena, v, value_string_c("ready_timeout"),
-	    value_int(duration_s(pool.ready_timeout, READY_TIMEOUT_S)));
-	v = value_object_with(arena, v, value_string_c("drain_timeout"),
-	    value_int(duration_s(pool.drain_timeout, DRAIN_TIMEOUT_S)));
-	v = value_object_with(arena, v, value_string_c("stop_timeout"),
-	    value_int(duration_s(pool.stop_timeout, has_workers(&pool) || pool.unit.p != NULL ?
-	    STOP_TIMEOUT_S : SERVER_STOP_TIMEOUT_S)));
+	e = convert_timeouts(arena, &pool, where, &v, diag);
+	if (e != OK)
+		return e;
 	value_to_json(v, JSON_COMPACT, &json);
 	*ret = (struct pool_config){ pool.target, arena_strdup(arena, buf_cstr(&json)) };
 	buf_fini(&json);

@@ -149,21 +149,17 @@ static enum err
 set_duration(struct call_settings *s, const struct call_field *f, struct value v,
     struct diag *diag)
 {
-	char rounded[DURATION_TEXT_MAX];
-	int64_t ns, ms;
+	int64_t ns;
 	enum err e;
 
-	/* A policy may have computed the text, so it can have a fraction, and errors show it. */
-	if (v.tag == VALUE_STRING) {
-		if (duration_read(v, f->path, 1, 0, INT64_MAX, &ns, NULL) != OK)
-			return err_set(diag, ERR_INVAL, "%s: expected a duration such as 500ms or "
-			    "2s, got \"" STR_FMT "\"", f->path, STR_ARG(shown(value_str(v))));
-		v = value_string_c(duration_format((ns + NS_PER_MS / 2) / NS_PER_MS * NS_PER_MS,
-		    rounded));
-	}
-	e = duration_read(v, f->path, NS_PER_MS, (int64_t)f->min, (int64_t)f->max, &ms, diag);
+	/* A policy may have computed the text, so the message shows it. */
+	if (v.tag == VALUE_STRING && duration_read_ns(v, "", 1, 0, INT64_MAX, &ns, NULL) != OK)
+		return err_set(diag, ERR_INVAL, "%s: expected a duration such as 500ms or 2s, got "
+		    "\"" STR_FMT "\"", f->path, STR_ARG(shown(value_str(v))));
+	e = duration_read_ns(v, f->path, NS_PER_MS, (int64_t)f->min * NS_PER_MS,
+	    (int64_t)f->max * NS_PER_MS, &ns, diag);
 	if (e == OK)
-		store_scalar(s, f, (double)ms);
+		store_scalar(s, f, round((double)ns / NS_PER_MS));
 	return e;
 }
 

@@ -3,6 +3,7 @@
 #include "api/wire/wire.h"
 
 #include "base/name_validation.h"
+#include "base/typo_suggest.h"
 
 static const char *const type_names[] = {
 	[WIRE_FIELD_STR] = "text",
@@ -96,6 +97,23 @@ wire_check_types(struct value object, const struct wire_spec specs[],
 	return OK;
 }
 
+static enum err
+unknown_field(struct str name, const struct wire_spec specs[], size_t n_specs,
+    const char *context, struct diag *diag)
+{
+	struct nearest nearest;
+
+	nearest_init(&nearest, name);
+	for (size_t i = 0; i < n_specs; i++)
+		nearest_try(&nearest, str_from_c(specs[i].name));
+	name.len = MIN(name.len, (size_t)WIRE_TEXT_MAX / 4);
+	if (n_specs == 0)
+		return err_set(diag, ERR_INVAL, "%s: unknown field \"" STR_FMT "\"", context,
+		    STR_ARG(name));
+	return err_set(diag, ERR_INVAL, "%s: unknown field \"" STR_FMT "\"; did you mean \""
+	    STR_FMT "\"?", context, STR_ARG(name), STR_ARG(nearest.best));
+}
+
 enum err
 wire_check(struct value object, const struct wire_spec specs[], size_t n_specs,
     const char *context, struct diag *diag)
@@ -112,9 +130,7 @@ wire_check(struct value object, const struct wire_spec specs[], size_t n_specs,
 			return err_set(diag, ERR_INVAL,
 			    "%s: field names must be strings, got %s", context,
 			    value_type_name(key));
-		return err_set(diag, ERR_INVAL, "%s: unknown field \"%.*s\"",
-		    context, (int)MIN(key.len, (uint32_t)WIRE_TEXT_MAX / 4),
-		    key.text);
+		return unknown_field(value_str(key), specs, n_specs, context, diag);
 	}
 	return wire_check_types(object, specs, n_specs, context, diag);
 }

@@ -129,6 +129,7 @@ enum wire_field_type {
 	WIRE_FIELD_LIST,
 	WIRE_FIELD_MAP,
 	WIRE_FIELD_ANY,
+	WIRE_FIELD_DURATION = WIRE_FIELD_ANY, /* its reader validates it (value/duration.h) */
 	WIRE_FIELD_MAYBE = WIRE_FIELD_BOOL, /* boolean that distinguishes absent from false */
 };
 enum wire_need {
@@ -146,7 +147,7 @@ struct wire_spec {
 
 /* Checks that `object` has all required fields, no unknown fields and the right
  * types. Returns ERR_INVAL with a message that starts with `context` (such as
- * "message hello") and names the field. */
+ * "message hello") and names the field, and for an unknown one the nearest known. */
 MUST_CHECK enum err wire_check(struct value object,
     const struct wire_spec specs[], size_t n_specs, const char *context,
     struct diag *diag);
@@ -243,6 +244,7 @@ wire_text_c(const char *text)
 #define WIRE_AS_LIST struct value
 #define WIRE_AS_MAP struct value
 #define WIRE_AS_ANY struct value
+#define WIRE_AS_DURATION WIRE_AS_ANY
 #define WIRE_ABSENT_REQUIRED 0
 #define WIRE_ABSENT_OPTIONAL 0
 #define WIRE_ABSENT_NO_DEFAULT UINT64_MAX
@@ -258,6 +260,7 @@ wire_text_c(const char *text)
 #define WIRE_READ_LIST(from, name, need) wire_get(from, name)
 #define WIRE_READ_MAP(from, name, need) wire_get(from, name)
 #define WIRE_READ_ANY(from, name, need) wire_get(from, name)
+#define WIRE_READ_DURATION WIRE_READ_ANY
 
 enum { WIRE_WAKE_MAX = 1000 }; /* Keys in the `wake` list of a report. */
 

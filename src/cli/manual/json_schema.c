@@ -197,11 +197,11 @@ add_metric_items(struct buf *out)
 static void
 add_call_duration(const struct call_field *f, struct buf *out)
 {
-	buf_printf(out, "\"%s\": {\"description\": \"%s; a duration of at most %s\", "
+	buf_printf(out, "\"%s\": {\"description\": \"%s; at most %s\", "
 	    "\"pattern\": \"" DURATION_PATTERN "\", \"type\": ", f->name, f->description,
 	    DURATION_TEXT((int64_t)f->max * NS_PER_MS));
 	buf_add_c(out, f->min > 0 ? "\"string\"" :
-	    "[\"string\", \"integer\"], \"anyOf\": [{\"type\": \"string\"}, {\"const\": 0}]");
+	    "[\"string\", \"integer\"], \"minimum\": 0, \"maximum\": 0");
 	if (f->group[0] != '\0')
 		buf_printf(out, ", \"default\": \"%s\"",
 		    DURATION_TEXT((int64_t)f->fallback * NS_PER_MS));

@@ -286,13 +286,13 @@ static const struct entry manifest[] = {
 #include "opa/bundle/manifest.def"
 };
 
-#define SCENARIO(name, unit, initial, min, max, help) \
-	{ #name, unit, "default " #initial, help },
+#define SCENARIO_KEY(field, name, unit, initial, text, min, max, help) \
+	{ name, unit, "default " text, help },
 static const struct entry scenario[] = {
 #include "decision/sim/scenario.def"
 };
-#define EVENT(name, unit, initial, min, max, help) \
-	{ #name, unit, "default " #initial, help },
+#define EVENT_KEY(field, name, unit, initial, text, min, max, help) \
+	{ name, unit, "default " text, help },
 static const struct entry scenario_event[] = {
 #include "decision/sim/scenario.def"
 };
@@ -311,6 +311,7 @@ static const struct entry source_signals[] = {
 #define TYPE_LIST "list"
 #define TYPE_MAP "map"
 #define TYPE_ANY "number"
+#define TYPE_DURATION "duration"
 #define NEED_REQUIRED "required"
 #define NEED_OPTIONAL ""
 #define NEED_NO_DEFAULT ""

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "controller/rpc/http_bridge.h"
+#include "value/duration.h"
 
 enum {
 	REQUEST_TIMEOUT_MS = 4000, /* the browser retries */
@@ -440,10 +441,16 @@ is_same_origin(const struct http_request *request)
 	    (*site == '\0' || strcmp(site, "same-origin") == 0);
 }
 
+/* The command validates what is passed on to it. */
 #define ACT(FIELD) \
-	FIELD(note, STR, REQUIRED, "why") \
-	FIELD(for_s, ANY, OPTIONAL, "duration in seconds")
-WIRE_STRUCT(act, ACT)
+	FIELD(key, ANY, OPTIONAL, "target or circuit") \
+	FIELD(region, ANY, OPTIONAL, "region of a bundle or rollout") \
+	FIELD(state, ANY, OPTIONAL, "state of a circuit") \
+	FIELD(replicas, ANY, OPTIONAL, "size of a target") \
+	FIELD(version, ANY, OPTIONAL, "bundle version") \
+	FIELD(if_revision, ANY, OPTIONAL, "expected revision of the object") \
+	FIELD(note, ANY, OPTIONAL, "reason for the audit log") \
+	FIELD(for, DURATION, OPTIONAL, "duration of an override")
 
 /* Converts the JSON body to command arguments. Returns false after it has
  * written an error response. */
@@ -451,36 +458,32 @@ static bool
 parse_action(struct arena *arena, struct str body, struct value *ret,
     struct http_response *response)
 {
-	static const char *const accepted[] = { "key", "region", "state",
-		"replicas", "version", "if_revision", "note" };
+	static const struct wire_spec specs[] = { ACT(WIRE_SPEC) };
 	const struct json_limits limits = { .bytes = ACTION_BODY_MAX,
 		.depth = 4 };
 	struct diag diag = { 0 };
-	struct act act;
-	int64_t for_s;
+	int64_t for_s = 0;
 
 	if (value_from_json(arena, body, &limits, ret, &diag) != OK) {
 		http_fail(response, 400, "the body is not valid JSON: %s",
 		    diag.text);
 		return false;
 	}
-	act_read(*ret, &act);
-	if (act.note.len == 0) {
+	if (wire_str_or(*ret, "note", STR("")).len == 0) {
 		http_fail(response, 400, "`note` is required: give a reason for "
 		    "the audit log");
 		return false;
 	}
-	*ret = wire_select_fields(arena, *ret, accepted, ARRAY_LEN(accepted));
-	if (!value_defined(act.for_s))
-		return true;
-	if (!value_to_int64(act.for_s, &for_s) || for_s <= 0 ||
-	    for_s > STATE_OVERRIDE_MAX_S) {
-		http_fail(response, 400, "`for_s` must be a number of seconds "
-		    "from 1 to %d", STATE_OVERRIDE_MAX_S);
+	if (wire_check(*ret, specs, ARRAY_LEN(specs), "body", &diag) != OK ||
+	    duration_read_optional(wire_get(*ret, "for"), "for", NS_PER_S, 1, STATE_OVERRIDE_MAX_S,
+	    &for_s, &diag) != OK) {
+		http_fail(response, 400, "%s", diag.text);
 		return false;
 	}
-	*ret = value_object_with(arena, *ret, value_string_c("for_ns"),
-	    value_int(for_s * NS_PER_S));
+	*ret = value_object_without(arena, *ret, value_string_c("for"));
+	if (for_s != 0)
+		*ret = value_object_with(arena, *ret, value_string_c("for_ns"),
+		    value_int(for_s * NS_PER_S));
 	return true;
 }
 

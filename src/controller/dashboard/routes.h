@@ -45,13 +45,13 @@
  *     Server-sent events: `overview` (the overview, first and whenever it changes),
  *     `decision` {key, time, before, after, reason} and `audit` (an annotation).
  *     Event IDs are revisions. A keepalive comment is sent every 10 seconds.
- *   POST actions/force     {key, state: open or closed, for_s, note}
- *   POST actions/hold      {key, replicas, for_s, note}
- *   POST actions/pause     {key, for_s, note}
+ *   POST actions/force     {key, state: open or closed, for, note}
+ *   POST actions/hold      {key, replicas, for, note}
+ *   POST actions/pause     {key, for, note}
  *   POST actions/release   {key, note}, which ends a circuit's override
  *   POST actions/resume    {key, note}, which ends a target's override
  *   POST actions/rollback  {region, version, note}
- *     Actions require a note and the header "Regent-Act: 1".
+ *     `for` is a duration, such as "1h". Actions require a note and the header "Regent-Act: 1".
  *
  * An operator sees the objects for which it has a role, and has the same
  * permissions as in the CLI. A client with a static token, and an anonymous

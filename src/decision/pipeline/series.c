@@ -2,7 +2,32 @@
  * the input is production code. */
 #include "decision/pipeline/series.h"
 
+#include "base/typo_suggest.h"
+
 /* Parsing one tick's input */
+
+enum err
+series_check_keys(const struct series *s, uint32_t i, struct value object, const char *where,
+    const char *const *names)
+{
+	if (object.tag != VALUE_OBJECT)
+		return series_fail(s, i, arena_printf(s->arena, "%s: expected an object", where));
+	for (uint32_t k = 0; k < object.len; k++) {
+		struct value key = object.pairs[k].key;
+		const char *const *name = names;
+		struct diag cause = { 0 };
+		struct nearest nearest;
+
+		nearest_init(&nearest, key.tag == VALUE_STRING ? value_str(key) : STR("?"));
+		for (; *name != NULL && !str_eq_c(nearest.name, *name); name++)
+			nearest_try(&nearest, str_from_c(*name));
+		if (*name != NULL)
+			continue;
+		IGNORE_RESULT(nearest_fail(&nearest, "key", &cause));
+		return series_fail(s, i, arena_printf(s->arena, "%s: %s", where, cause.text));
+	}
+	return OK;
+}
 
 static enum err
 time_read(struct series *s, uint32_t i, struct value v)
@@ -197,13 +222,13 @@ target_tick(struct series *s, uint32_t i, struct value input, struct value *ret)
 enum err
 series_tick(struct series *s, uint32_t i, struct value entry, struct value *ret)
 {
+	static const char *const names[] = { "time", "input", "agents", "probes", NULL };
 	struct row_test_step step;
-	enum err e;
+	enum err e = series_check_keys(s, i, entry, "", names);
 
-	if (entry.tag != VALUE_OBJECT)
-		return series_fail(s, i, ": expected an object");
 	row_test_step_read(entry, &step);
-	e = time_read(s, i, step.time);
+	if (e == OK)
+		e = time_read(s, i, step.time);
 	if (e != OK)
 		return e;
 	if (step.input.tag != VALUE_OBJECT)

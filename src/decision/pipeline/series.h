@@ -51,6 +51,11 @@ series_fail(const struct series *s, uint32_t i, const char *problem)
 	return err_set(s->diag, ERR_INVAL, "series[%u]%s", i, problem);
 }
 
+/* Checks that `object`, the part `where` of step `i`, is an object with no key outside the
+ * NULL-terminated `names`. Returns ERR_INVAL with the nearest name. */
+MUST_CHECK enum err series_check_keys(const struct series *s, uint32_t i, struct value object,
+    const char *where, const char *const *names);
+
 /* Runs tick `i` on `entry`, a step as described for pipeline_tester, and stores its result
  * in *ret. Returns ERR_INVAL for a malformed step. */
 MUST_CHECK enum err series_tick(struct series *s, uint32_t i, struct value entry,

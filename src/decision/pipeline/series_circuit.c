@@ -58,31 +58,6 @@ count_read(struct circuit_tick *t, struct value from, const char *where,
 	return OK;
 }
 
-/* Checks that `object` is an object and has no key outside `names`. */
-static enum err
-keys_check(struct circuit_tick *t, struct value object, const char *where,
-    const char *const *names)
-{
-	if (object.tag != VALUE_OBJECT)
-		return series_fail(t->s, t->i, arena_printf(
-		    t->s->arena, "%s: expected an object", where));
-	for (uint32_t i = 0; i < object.len; i++) {
-		struct value key = object.pairs[i].key;
-		const char *const *name = names;
-
-		while (*name != NULL && (key.tag != VALUE_STRING ||
-		    !str_eq_c(value_str(key), *name)))
-			name++;
-		if (*name == NULL)
-			return series_fail(t->s, t->i, arena_printf(
-			    t->s->arena, "%s: unknown key \"%s\"",
-			    where, key.tag != VALUE_STRING ? "?" :
-			    arena_strndup(t->s->arena, key.text,
-			    key.len)));
-	}
-	return OK;
-}
-
 static enum err
 share_read(struct circuit_tick *t, struct value name, struct value counts,
     struct window_share *ret)
@@ -99,7 +74,7 @@ share_read(struct circuit_tick *t, struct value name, struct value counts,
 	ret->agent = value_str(name);
 	where = arena_printf(t->s->arena, ".agents[\"" STR_FMT "\"]",
 	    STR_ARG(ret->agent));
-	e = keys_check(t, counts, where, names);
+	e = series_check_keys(t->s, t->i, counts, where, names);
 	for (size_t i = 0; e == OK && i < ARRAY_LEN(to); i++)
 		e = count_read(t, counts, where, names[i], to[i]);
 	if (e == OK && (ret->errors > ret->requests ||
@@ -149,7 +124,7 @@ probes_read(struct circuit_tick *t, struct value probes)
 
 	t->has_probes = value_defined(probes);
 	if (t->has_probes)
-		e = keys_check(t, probes, ".probes", names);
+		e = series_check_keys(t->s, t->i, probes, ".probes", names);
 	for (size_t i = 0; e == OK && i < ARRAY_LEN(to); i++)
 		e = count_read(t, probes, ".probes", names[i], to[i]);
 	if (e != OK || s->breaker.state != ROW_HALF_OPEN)
@@ -488,12 +463,8 @@ generation_begin(struct series *s, const struct breaker_decision *decision)
 static enum err
 tick_read(struct circuit_tick *t, const struct row_test_step *step)
 {
-	static const char *const names[] = { "time", "input", "agents",
-		"probes", NULL };
-	enum err e = keys_check(t, step->raw, "", names);
+	enum err e = agents_read(t, step->agents);
 
-	if (e == OK)
-		e = agents_read(t, step->agents);
 	if (e == OK)
 		e = probes_read(t, step->probes);
 	if (e == OK)

@@ -156,7 +156,8 @@ compare_call_settings(struct difference *d, const struct pipeline_circuit_previe
 	for (const struct call_field *field = call_fields; field->name != NULL; field++) {
 		struct value before = call_field_value(baseline->call_settings, field);
 		struct value after = call_field_value(candidate->call_settings, field);
-		bool integer = field->type == CALL_FIELD_INTEGER || field->type == CALL_FIELD_DURATION;
+		bool integer = field->type == CALL_FIELD_INTEGER ||
+		    field->type == CALL_FIELD_DURATION;
 
 		if (field->type == CALL_FIELD_GROUP || value_eq(before, after))
 			continue;

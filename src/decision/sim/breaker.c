@@ -317,7 +317,7 @@ passes(struct regent *r, const struct verdict *verdict, const struct call *call)
 	if (verdict->state == ROW_CLOSED || r->is_observed)
 		return true;
 	if (verdict->share != 0)
-		return (r->loop->scenario->nameless != 0 ?
+		return (r->loop->scenario->anonymous != 0 ?
 		    circuit_sample_by_sequence(agent->calls++) :
 		    circuit_sample_by_caller(r->seed, caller)) < verdict->share;
 	if (verdict->permits == NULL || agent->probes >= MIN(PROBES_MAX,

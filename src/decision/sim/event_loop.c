@@ -133,7 +133,7 @@ attempt(struct run *r, struct call *call)
 		now->denied++;
 		if (scaler != NULL && scaler->denied != NULL)
 			scaler->denied(r->scaler, call);
-		if (scenario->insists != 0)
+		if (scenario->retry_rejected != 0)
 			schedule_retry(r, call);
 		return;
 	}
@@ -360,7 +360,7 @@ compute_result(const struct run *r, struct sim_run_result *ret)
 	*ret = r->result;
 	if (rule != NULL && rule->opened != NULL)
 		ret->opened = rule->opened(r->rule);
-	ret->good = t->good / MAX(s->possible > 0 ? s->possible *
+	ret->good = t->good / MAX(s->max_goodput > 0 ? s->max_goodput *
 	    (s->to_s - s->from_s) : t->attempted, 1);
 	ret->sent = t->sent / MAX(t->attempted, 1);
 	ret->settled = t->settled / MAX(t->attempted_settled, 1);

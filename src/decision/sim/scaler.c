@@ -6,7 +6,7 @@
 double
 sim_target_rate(const struct sim_scenario *s)
 {
-	return s->capacity * s->utilisation;
+	return s->capacity * s->utilization;
 }
 
 struct target {

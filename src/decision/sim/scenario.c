@@ -2,28 +2,29 @@
  * lists the keys. */
 #include "decision/sim/internal.h"
 
+#include <math.h>
+
 #include "rego/tool.h"
+#include "value/duration.h"
 
 struct key {
-	const char *name;
+	const char *name, *unit;
 	size_t offset; /* Offset of a double in the struct. */
 	double initial, min, max;
 	bool integer; /* The value must be an integer. */
 	bool flag; /* A boolean is accepted. */
 };
-#define KEY(struct_, name, unit, initial, minimum, maximum) \
-	{ #name, offsetof(struct struct_, name), initial, minimum, maximum, \
+#define KEY(struct_, field, name, unit, initial, text, minimum, maximum, help) \
+	{ name, unit, offsetof(struct struct_, field), initial, minimum, maximum, \
 	    sizeof(unit) == 1 && maximum > 1, \
 	    sizeof(unit) == 1 && maximum == 1 && initial == 0 },
 
 static const struct key scenario_keys[] = {
-#define SCENARIO(name, unit, initial, minimum, maximum, help) \
-	KEY(sim_scenario, name, unit, initial, minimum, maximum)
+#define SCENARIO_KEY(...) KEY(sim_scenario, __VA_ARGS__)
 #include "decision/sim/scenario.def"
 };
 static const struct key event_keys[] = {
-#define EVENT(name, unit, initial, minimum, maximum, help) \
-	KEY(sim_event, name, unit, initial, minimum, maximum)
+#define EVENT_KEY(...) KEY(sim_event, __VA_ARGS__)
 #include "decision/sim/scenario.def"
 };
 
@@ -96,6 +97,23 @@ unknown(const struct reader *r, const char *at, struct str name,
 }
 
 static enum err
+seconds_read(const struct reader *r, const char *at, const struct key *key, struct value v,
+    void *into)
+{
+	const char *path = child_path(r, at, str_from_c(key->name));
+	struct diag cause = { 0 };
+	double seconds;
+	int64_t ns;
+
+	if (duration_read_ns(v, path, NS_PER_S, llround(key->min * NS_PER_S),
+	    llround(key->max * NS_PER_S), &ns, &cause) != OK)
+		return err_at(r->diag, ERR_INVAL, r->file, find_line(r, path), 0, "%s", cause.text);
+	seconds = (double)ns / NS_PER_S;
+	memcpy((char *)into + key->offset, &seconds, sizeof(seconds));
+	return OK;
+}
+
+static enum err
 number_read(const struct reader *r, const char *at, const struct key *key,
     struct value v, void *into)
 {
@@ -123,7 +141,9 @@ member_read(const struct reader *r, const char *at,
 {
 	for (size_t i = 0; i < n; i++)
 		if (str_eq_c(value_str(pair->key), keys[i].name))
-			return number_read(r, at, &keys[i], pair->val, into);
+			return strcmp(keys[i].unit, "duration") == 0 ?
+			    seconds_read(r, at, &keys[i], pair->val, into) :
+			    number_read(r, at, &keys[i], pair->val, into);
 	return unknown(r, at, value_str(pair->key), keys, n);
 }
 
@@ -140,7 +160,7 @@ event_read(const struct reader *r, const char *at, struct value v,
 		e = member_read(r, at, &v.pairs[i], event_keys,
 		    ARRAY_LEN(event_keys), ret);
 	if (e == OK && ret->to_s <= ret->from_s)
-		e = invalid(r, at, "to_s must be after from_s");
+		e = invalid(r, at, "`to` must be after `from`");
 	return e;
 }
 
@@ -221,8 +241,8 @@ check_time_range(const struct reader *r, const char *at,
     const struct sim_scenario *s)
 {
 	if (s->to_s > s->length_s || s->from_s >= s->to_s)
-		return invalid(r, at, arena_printf(r->arena, "expected from_s < "
-		    "to_s <= length_s, got %.10g, %.10g and %.10g",
+		return invalid(r, at, arena_printf(r->arena, "expected from < "
+		    "to <= duration, got %.10gs, %.10gs and %.10gs",
 		    s->from_s, s->to_s, s->length_s));
 	return OK;
 }
@@ -235,14 +255,14 @@ check_model(const struct reader *r, const char *at, const struct sim_scenario *s
 
 	if (s->workers != 0 && (value_defined(s->circuit) || s->timeout_s < 1 ||
 	    s->tries > WORKER_MODEL_TRIES_MAX))
-		return invalid(r, at, arena_printf(r->arena, "with workers, timeout_s must be at "
-		    "least 1 and tries at most %d, and there is no circuit",
+		return invalid(r, at, arena_printf(r->arena, "with workers, timeout must be at "
+		    "least 1s and tries at most %d, and there is no circuit",
 		    WORKER_MODEL_TRIES_MAX));
 	for (size_t i = 0; i < s->n_events; i++)
 		is_too_slow |= s->events[i].slower_s > CALL_MODEL_TIME_MAX_S;
 	if (s->workers == 0 && (is_too_slow || s->load > CALL_MODEL_LOAD_MAX))
-		return invalid(r, at, arena_printf(r->arena, "a load above %d, or a timeout_s or "
-		    "slower_s above %d, needs the key workers", CALL_MODEL_LOAD_MAX,
+		return invalid(r, at, arena_printf(r->arena, "a load above %d, or a timeout or "
+		    "added_latency above %ds, needs the key workers", CALL_MODEL_LOAD_MAX,
 		    CALL_MODEL_TIME_MAX_S));
 	return check_time_range(r, at, s);
 }

@@ -45,13 +45,13 @@ enum {
 
 /* A change of load or a fault, from `from_s` to `to_s`. */
 struct sim_event {
-#define EVENT(name, unit, initial, min, max, help) double name;
+#define EVENT_KEY(field, ...) double field;
 #include "decision/sim/scenario.def"
 };
 
 struct sim_scenario {
 	struct str name, about;
-#define SCENARIO(name, unit, initial, min, max, help) double name;
+#define SCENARIO_KEY(field, ...) double field;
 #include "decision/sim/scenario.def"
 	/* Specs of the circuit and the target, or undefined. */
 	struct value circuit, target;

@@ -55,7 +55,7 @@ check_limits(void *ctx, const struct sim_second *second, struct diag *diag)
 	s->fuel = 0;
 	if (s->tries > TEST_TRIES_MAX)
 		return err_set(diag, ERR_LIMIT,
-		    "the simulation exceeds %d calls; lower load or length_s",
+		    "the simulation exceeds %d calls; lower load or duration",
 		    TEST_TRIES_MAX);
 	return s->call->spend(s->call, fuel) ?
 	    OK :

@@ -45,10 +45,10 @@ const char collectors_example[] =
     "#    - {match: mail.waiting, target: mailer, signal: gauge,\n"
     "#       name: queue_depth}     # merged as set in the target's `gauges`\n"
     "#    - {match: shop.latency, tags: {to: payments*}, circuit: payments,\n"
-    "#       signal: calls, slow_ms: 500}\n"
+    "#       signal: calls, slow_call_duration: 500ms}\n"
     "#  scrape:                       # Prometheus text or OpenMetrics\n"
     "#  - url: http://127.0.0.1:9100/metrics\n"
-    "#    interval_s: 5s\n"
+    "#    interval: 5s\n"
     "#    rules:\n"
     "#    - {match: http_requests_total, target: web, signal: requests}\n"
     "#    - {match: http_requests_total, tags: {code: 5*}, target: web,\n"
@@ -63,7 +63,7 @@ const char collectors_example[] =
     "#  otlp:                         # OpenTelemetry, over HTTP or gRPC\n"
     "#    rules:\n"
     "#    - {match: http.server.request.duration, signal: calls,\n"
-    "#       target: '${service.name}', slow_ms: 500}\n"
+    "#       target: '${service.name}', slow_call_duration: 500ms}\n"
     "#  cgroup:\n"
     "#  - {path: /sys/fs/cgroup/system.slice/web.service, target: web}\n"
     "#  process:\n"
@@ -107,23 +107,6 @@ collector_config_number(uint64_t value, const char *name, uint64_t fallback,
 		    (unsigned long long)max);
 	*ret = n;
 	return OK;
-}
-
-enum err
-source_get_interval(struct value value, uint64_t fallback, uint64_t max,
-    uint64_t *ret_s, struct diag *diag)
-{
-	int64_t seconds = (int64_t)fallback;
-	bool valid = !value_defined(value) || value.tag == VALUE_NULL ||
-	    (value.tag == VALUE_STRING ?
-		clock_parse_duration_in(value_str(value), "s", &seconds) :
-		value_is_number(value) && value_to_int64(value, &seconds));
-
-	if (!valid || seconds < 0)
-		return err_set(diag, ERR_INVAL, "\"interval_s\" is not a whole "
-		    "number of seconds, such as 5s");
-	return collector_config_number((uint64_t)seconds, "interval_s", fallback, 1,
-	    max, ret_s, diag);
 }
 
 /* Returns a copy of the sink for the collectors of one source. */

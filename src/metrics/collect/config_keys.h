@@ -36,10 +36,10 @@
 /* Keys of an entry of `scrape`. */
 #define COLLECTOR_KEYS_SCRAPE(FIELD) \
 	FIELD(url, STR, REQUIRED, "URL of the metrics endpoint") \
-	FIELD(interval_s, ANY, OPTIONAL, "scrape interval, 1s to 60s; " \
-	    "default 5") \
-	FIELD(timeout_ms, U64, NO_DEFAULT, "timeout for the whole response in " \
-	    "milliseconds; default 2000") \
+	FIELD(interval, DURATION, OPTIONAL, "scrape interval, 1s to 60s; " \
+	    "default 5s") \
+	FIELD(timeout, DURATION, OPTIONAL, "timeout for the whole response, 10ms to 60s; " \
+	    "default 2s") \
 	FIELD(bytes_max, U64, NO_DEFAULT, "maximum response size in bytes; default " \
 	    "1 MiB") \
 	FIELD(rules, LIST, REQUIRED, "rules that map metrics to targets and " \
@@ -65,8 +65,8 @@
 	    "value") \
 	FIELD(memory_bytes, U64, NO_DEFAULT, "memory limit in bytes; overrides the " \
 	    "kernel's value") \
-	FIELD(interval_s, ANY, OPTIONAL, "polling interval, 1s to 60s; " \
-	    "default 5")
+	FIELD(interval, DURATION, OPTIONAL, "polling interval, 1s to 60s; " \
+	    "default 5s")
 
 /* Keys of an entry of `rules`. */
 #define COLLECTOR_KEYS_RULE(FIELD) \
@@ -86,7 +86,7 @@
 	FIELD(unit, STR, OPTIONAL, \
 	    "unit of durations: s, ms, us or ns; default ms for statsd, " \
 	    "otherwise the declared unit or s") \
-	FIELD(slow_ms, ANY, OPTIONAL, "latency in milliseconds above which a " \
+	FIELD(slow_call_duration, DURATION, OPTIONAL, "latency above which a " \
 	    "call counts as slow") \
 	FIELD(scale, ANY, OPTIONAL, \
 	    "factor for gauge values, for example to convert `cpu` or `memory` " \

@@ -102,7 +102,3 @@ void groups_poll(struct groups *groups);
 MUST_CHECK enum err collector_config_number(uint64_t value, const char *name,
     uint64_t fallback, uint64_t min, uint64_t max, uint64_t *ret,
     struct diag *diag);
-/* Reads interval_s, a duration or a bare number of seconds, from 1 to `max`.
- * Stores `fallback` if it is unset. Returns ERR_INVAL otherwise. */
-MUST_CHECK enum err source_get_interval(struct value value, uint64_t fallback,
-    uint64_t max, uint64_t *ret_s, struct diag *diag);

@@ -9,6 +9,7 @@
 #include <math.h>
 
 #include "api/wire/wire.h"
+#include "value/duration.h"
 
 enum { CAPTURES_MAX = 9 };
 #define COUNT_MAX 1e9 /* Maximum count in one sample. */
@@ -424,25 +425,24 @@ parse_signal(struct str name, struct mapping_rule *rule, struct diag *diag)
 	return OK;
 }
 
+/* It only has to exceed every real call. */
+#define SLOW_CALL_MAX_NS (365 * 86400 * NS_PER_S)
+
 static enum err
 parse_unit(const struct rule_config *parsed, double unit_us,
     struct mapping_rule *rule, struct diag *diag)
 {
 	struct str unit = parsed->unit;
-	double slow_ms = 0;
-	int64_t slow_us;
+	int64_t slow_ns = 0;
 	size_t i;
 	enum err e = get_positive(parsed->scale, "scale", 1, &rule->scale, diag);
 
-	if (parsed->slow_ms.tag == VALUE_STRING &&
-	    clock_parse_duration_in(value_str(parsed->slow_ms), "us", &slow_us) &&
-	    slow_us > 0)
-		slow_ms = (double)slow_us / 1e3;
-	else if (e == OK)
-		e = get_positive(parsed->slow_ms, "slow_ms", 0, &slow_ms, diag);
+	if (e == OK && value_defined(parsed->slow_call_duration))
+		e = duration_read_ns(parsed->slow_call_duration, "slow_call_duration", NS_PER_MS,
+		    NS_PER_US, SLOW_CALL_MAX_NS, &slow_ns, diag);
 	if (e != OK)
 		return e;
-	rule->slow_us = slow_ms * 1e3;
+	rule->slow_us = (double)slow_ns / NS_PER_US;
 	rule->has_scale = unit.len != 0 || value_defined(parsed->scale);
 	if (rule->kind == METRIC_KIND_TIME)
 		rule->scale *= unit_us;

@@ -7,6 +7,7 @@
 
 #include "metrics/collect/internal.h"
 #include "api/wire/wire.h"
+#include "value/duration.h"
 
 enum {
 	GROUP_INTERVAL_S = 5, /* Default. */
@@ -223,7 +224,8 @@ parse_limits(const struct group_config *parsed, struct group *group,
     struct diag *diag)
 {
 	struct value cpus = parsed->cpus;
-	uint64_t bytes = 0, interval = 0;
+	int64_t interval = GROUP_INTERVAL_S;
+	uint64_t bytes = 0;
 	enum err e;
 
 	if (value_defined(cpus)) {
@@ -236,8 +238,8 @@ parse_limits(const struct group_config *parsed, struct group *group,
 	e = collector_config_number(parsed->memory_bytes, "memory_bytes", 0, 1,
 	    UINT64_C(1) << 60, &bytes, diag);
 	if (e == OK)
-		e = source_get_interval(parsed->interval_s,
-		    GROUP_INTERVAL_S, GROUP_INTERVAL_MAX_S, &interval, diag);
+		e = duration_read_optional(parsed->interval, "interval", NS_PER_S, 1,
+		    GROUP_INTERVAL_MAX_S, &interval, diag);
 	group->memory_max = (double)bytes;
 	group->interval_s = (unsigned)interval;
 	return e;

@@ -21,6 +21,7 @@
 #include "metrics/collect/internal.h"
 #include "metrics/collect/mapping_match.h"
 #include "api/wire/wire.h"
+#include "value/duration.h"
 
 enum {
 	SCRAPE_INTERVAL_S = 5, /* Default. */
@@ -634,20 +635,19 @@ static enum err
 scrape_parse(struct arena *arena, struct value v, bool insecure,
     struct scrape *scrape, struct diag *diag)
 {
-	uint64_t interval = 0, timeout = 0, bytes = 0;
+	int64_t interval = SCRAPE_INTERVAL_S, timeout = SCRAPE_TIMEOUT_MS;
+	uint64_t bytes = 0;
 	struct scrape_config parsed;
 	enum err e = wire_check(v, scrape_fields, ARRAY_LEN(scrape_fields),
 	    "scrape", diag);
 
 	scrape_config_read(v, &parsed);
 	if (e == OK)
-		e = source_get_interval(parsed.interval_s,
-		    SCRAPE_INTERVAL_S, SCRAPE_INTERVAL_MAX_S, &interval,
-		    diag);
+		e = duration_read_optional(parsed.interval, "interval", NS_PER_S, 1,
+		    SCRAPE_INTERVAL_MAX_S, &interval, diag);
 	if (e == OK)
-		e = collector_config_number(parsed.timeout_ms, "timeout_ms",
-		    SCRAPE_TIMEOUT_MS, 10, SCRAPE_INTERVAL_MAX_S * 1000,
-		    &timeout, diag);
+		e = duration_read_optional(parsed.timeout, "timeout", NS_PER_MS, 10,
+		    SCRAPE_INTERVAL_MAX_S * 1000, &timeout, diag);
 	if (e == OK)
 		e = collector_config_number(parsed.bytes_max, "bytes_max",
 		    SCRAPE_BYTES, 1, SCRAPE_BYTES_MAX, &bytes, diag);

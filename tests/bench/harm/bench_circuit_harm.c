@@ -10,6 +10,7 @@
 #include <stdlib.h>
 
 #include "bench/baselines.h"
+#include "bench/harm/harm.h"
 
 enum {
 	RECOVERY_S = 30,
@@ -52,10 +53,16 @@ add_key(struct dependency *d, const char *name, double value)
 }
 
 static void
+add_duration(struct dependency *d, const char *name, double seconds)
+{
+	buf_printf(&d->event, ", \"%s\": \"%s\"", name, DURATION_TEXT(rounded_ns(seconds, 4)));
+}
+
+static void
 draw_surge(struct dependency *d)
 {
 	add_key(d, "load", log_uniform(d, 0.9, 6) / d->utilization);
-	add_key(d, "over_s", chance(d, 0.3) ? floor(uniform(d, 1, FAULT_MIN_S)) : 0);
+	add_duration(d, "ramp", chance(d, 0.3) ? floor(uniform(d, 1, FAULT_MIN_S)) : 0);
 }
 
 static void
@@ -68,13 +75,13 @@ static void
 draw_errors(struct dependency *d)
 {
 	add_key(d, "fails", uniform(d, 0.02, 0.95));
-	add_key(d, "every_s", chance(d, 0.25) ? floor(uniform(d, 2, 30)) : 0);
+	add_duration(d, "period", chance(d, 0.25) ? floor(uniform(d, 2, 30)) : 0);
 }
 
 static void
 draw_slowness(struct dependency *d)
 {
-	add_key(d, "slower_s", uniform(d, 0.1, 0.95) * (d->timeout_s - d->latency_s));
+	add_duration(d, "added_latency", uniform(d, 0.1, 0.95) * (d->timeout_s - d->latency_s));
 }
 
 static void
@@ -157,16 +164,18 @@ generate(struct arena *arena, uint64_t seed, uint64_t index)
 	to_s = from_s + floor(d.load < 3 ? FAULT_MAX_S :
 	    MAX(MIN(to_s, FAULT_CALLS_MAX / d.load), FAULT_MIN_S));
 	buf_printf(&json, "{\"about\": \"%s\", \"load\": %.4g, \"instances\": %u, \"agents\": %u, "
-	    "\"capacity\": %.4g, \"timeout_s\": %.3g, \"slow_s\": 5, \"nameless\": 1, ",
+	    "\"capacity\": %.4g, \"timeout\": \"%s\", "
+	    "\"slow_call_duration\": \"5s\", \"anonymous\": 1, ",
 	    faults[index % ARRAY_LEN(faults)].name, d.load, d.instances, d.agents, capacity,
-	    d.timeout_s);
-	buf_printf(&json, "\"queue_s\": %.3g, ", d.timeout_s * log_uniform(&d, 0.3, 100));
+	    DURATION_TEXT(rounded_ns(d.timeout_s, 3)));
+	buf_printf(&json, "\"max_queue_time\": \"%s\", ",
+	    DURATION_TEXT(rounded_ns(d.timeout_s * log_uniform(&d, 0.3, 100), 3)));
 	buf_printf(&json, "\"refusal\": %.2g, ", chance(&d, 0.3) ? uniform(&d, 0, 0.3) : 0);
 	buf_printf(&json, "\"tries\": %d, ", chance(&d, 0.4) ? 3 : 1);
-	buf_printf(&json, "\"insists\": %d, ", chance(&d, 0.5));
+	buf_printf(&json, "\"retry_rejected\": %d, ", chance(&d, 0.5));
 	buf_printf(&json, "\"skew\": %d, ", chance(&d, 0.3));
-	buf_printf(&json, "\"circuit\": {%s}, \"from_s\": %.0f, \"to_s\": %.0f, "
-	    "\"length_s\": %.0f, \"events\": [{\"from_s\": %.0f, \"to_s\": %.0f%s}]}",
+	buf_printf(&json, "\"circuit\": {%s}, \"from\": \"%.0fs\", \"to\": \"%.0fs\", "
+	    "\"duration\": \"%.0fs\", \"events\": [{\"from\": \"%.0fs\", \"to\": \"%.0fs\"%s}]}",
 	    d.names_instances ? "\"each\": \"instance\"" : "", from_s,
 	    to_s + (d.is_dead ? 0 : RECOVERY_S), to_s + RECOVERY_S + ceil(d.timeout_s), from_s,
 	    to_s + (d.is_dead ? 2 * RECOVERY_S + d.timeout_s : 0), buf_cstr(&d.event));

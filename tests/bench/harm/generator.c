@@ -41,6 +41,12 @@ add_key(struct service *s, const char *name, double value)
 	buf_printf(&s->json, "\"%s\": %.4g, ", name, value);
 }
 
+static void
+add_duration(struct service *s, const char *name, double seconds)
+{
+	buf_printf(&s->json, "\"%s\": \"%s\", ", name, DURATION_TEXT(rounded_ns(seconds, 4)));
+}
+
 static double
 draw_cpu(struct service *s)
 {
@@ -87,7 +93,7 @@ add_monitoring(struct service *s, struct arena *arena)
 	}
 	if (!is_scraped)
 		return "";
-	add_key(s, "scrape_s", interval_s);
+	add_duration(s, "scrape_interval", interval_s);
 	return arena_printf(arena, ", \"histogram\": \"%s_request_duration_seconds[%ds]\"",
 	    at_server ? "http" : "traefik_service", MAX(4 * interval_s, 60));
 }
@@ -110,10 +116,10 @@ add_dependency_fault(struct service *s)
 {
 	switch (rng_below(&s->rng, 5)) {
 	case 0:
-		add_key(s, "slower_s", fmin(s->call_s * log_uniform(s, 1, 10), 3600));
+		add_duration(s, "added_latency", fmin(s->call_s * log_uniform(s, 1, 10), 3600));
 		break;
 	case 1:
-		add_key(s, "blocks_s", fmin(s->call_s * log_uniform(s, 0.5, 5), 3600));
+		add_duration(s, "blocked_time", fmin(s->call_s * log_uniform(s, 0.5, 5), 3600));
 		break;
 	case 2:
 		add_key(s, "bottleneck", s->load * s->level * uniform(s, 0.3, 0.9));
@@ -139,7 +145,7 @@ add_event(struct service *s, double from_s)
 		add_key(s, "load", level / s->level);
 		s->level = level;
 		if (kind >= 3)
-			add_key(s, "over_s", round(log_uniform(s, 60, 1500)));
+			add_duration(s, "ramp", round(log_uniform(s, 60, 1500)));
 	} else if (kind < 7) {
 		add_key(s, "capacity", 1 / log_uniform(s, 0.3, 5));
 	} else if (kind == 7) {
@@ -150,8 +156,8 @@ add_event(struct service *s, double from_s)
 		length_s = kind == 8 ? log_uniform(s, 30, 1500) : log_uniform(s, 10, 120);
 	}
 	if (length_s != 0)
-		add_key(s, "to_s", round(from_s + length_s));
-	buf_printf(&s->json, "\"from_s\": %.0f}, ", from_s);
+		add_duration(s, "to", round(from_s + length_s));
+	buf_printf(&s->json, "\"from\": \"%.0fs\"}, ", from_s);
 }
 
 /* A leader change may also fall into the response to another event. */
@@ -166,8 +172,8 @@ add_events(struct service *s)
 			add_event(s, from_s);
 		if (chance(s, 0.05)) {
 			from_s += round(uniform(s, 0, 300));
-			buf_printf(&s->json, "{\"leaderless\": 1, \"from_s\": %.0f, \"to_s\": %.0f}, ",
-			    from_s, from_s + BIN_S);
+			buf_printf(&s->json, "{\"leaderless\": 1, \"from\": \"%.0fs\", "
+			    "\"to\": \"%.0fs\"}, ", from_s, from_s + BIN_S);
 		}
 	}
 	if (s->json.data[s->json.len - 1] == ' ')
@@ -189,20 +195,20 @@ generate_service(struct arena *arena, uint64_t seed, uint64_t index)
 	s.load = draw_utilization(&s) * instances * workers / s.call_s;
 	s.timeout_s = fmin(fmax(s.call_s * log_uniform(&s, 4, 40), log_uniform(&s, 1, 10)), 3600);
 	latency_s = chance(&s, 0.5) ? 0 : fmin(s.call_s * uniform(&s, 0, 0.5), 0.1);
-	buf_printf(&s.json, "{\"length_s\": %d, \"from_s\": 0, \"to_s\": %d, ", RUN_S, RUN_S);
+	buf_printf(&s.json, "{\"duration\": \"%ds\", \"from\": 0, \"to\": \"%ds\", ", RUN_S, RUN_S);
 	add_key(&s, "workers", workers);
 	add_key(&s, "instances", instances);
-	add_key(&s, "call_s", s.call_s);
+	add_duration(&s, "call_duration", s.call_s);
 	add_key(&s, "load", s.load);
-	add_key(&s, "latency_s", latency_s);
+	add_duration(&s, "network_latency", latency_s);
 	add_key(&s, "noise", uniform(&s, 0, 0.05));
 	add_key(&s, "cpu", draw_cpu(&s));
 	add_key(&s, "round_robin", chance(&s, 0.5));
-	add_key(&s, "timeout_s", s.timeout_s);
-	add_key(&s, "queue_s", s.timeout_s * log_uniform(&s, 0.1, 10));
+	add_duration(&s, "timeout", s.timeout_s);
+	add_duration(&s, "max_queue_time", s.timeout_s * log_uniform(&s, 0.1, 10));
 	add_key(&s, "cancels", chance(&s, 0.5));
 	add_key(&s, "tries", chance(&s, 0.6) ? 1 : chance(&s, 0.5) ? 2 : 3);
-	add_key(&s, "start_s", round(log_uniform(&s, 5, 420)));
+	add_duration(&s, "startup", round(log_uniform(&s, 5, 420)));
 	histogram = add_monitoring(&s, arena);
 	slo = draw_slo(&s, arena, s.call_s + latency_s);
 	add_events(&s);

@@ -2,13 +2,28 @@
  * each of them. Nothing here knows how Regent decides. */
 #pragma once
 
+#include <math.h>
+#include <stdio.h>
+#include <stdlib.h>
+
 #include "decision/sim/sim.h"
+#include "value/duration.h"
 
 enum {
 	RUN_S = 3 * 3600,
 	BIN_S = 10,
 	BINS = RUN_S / BIN_S,
 };
+
+/* Rounds to `digits` significant digits, which keeps a scenario readable. */
+static inline int64_t
+rounded_ns(double seconds, int digits)
+{
+	char text[32];
+
+	snprintf(text, sizeof(text), "%.*g", digits, seconds);
+	return llround(strtod(text, NULL) * NS_PER_S);
+}
 
 /* Returns service `index` of `seed` as the JSON of one scenario, in `arena`. */
 const char *generate_service(struct arena *arena, uint64_t seed, uint64_t index);

@@ -5,11 +5,13 @@ import argparse
 import concurrent.futures
 import json
 import os
+import re
 import subprocess
 import sys
 
 PROPERTIES = ("harm", "recovery", "trap")
 BATCH = 20
+UNITS_S = {"ns": 1e-9, "us": 1e-6, "ms": 1e-3, "s": 1, "m": 60}
 
 
 def run(program, seed, count, *arguments):
@@ -29,7 +31,9 @@ def quantile(values, share):
 
 def initial_utilization(verdict):
     service = verdict["scenario"]
-    return service["load"] * service["call_s"] / service["workers"] / service["instances"]
+    number, unit = re.fullmatch(r"(\d+)(\w+)", service["call_duration"]).groups()
+    call_s = int(number) * UNITS_S[unit]
+    return service["load"] * call_s / service["workers"] / service["instances"]
 
 
 def summarize(verdicts):

@@ -13,27 +13,32 @@ import summary
 BUILD = os.path.abspath(os.environ.get("builddir", "."))
 SAMPLE = 20
 HIDDEN = {"server_metrics": 1, "hidden_queue": 1, "hidden_drops": 1}
-SCRAPED = {**HIDDEN, "scrape_s": 15, "queued_scrapes": 1}
+SCRAPED = {**HIDDEN, "scrape_interval": "15s", "queued_scrapes": 1}
 EVENT_MINUTE, MINUTES = 15, 60
 
 # Each service has its keys, its event, and the most replicas that it may end with.
 SERVICES = {
-    "waits on I/O": ({"workers": 4, "instances": 8, "call_s": 0.2, "load": 100, "cpu": 0.15},
+    "waits on I/O": ({"workers": 4, "instances": 8, "call_duration": "200ms",
+                      "load": 100, "cpu": 0.15},
                      {}, 12),
-    "model server with idle CPU": ({"workers": 16, "instances": 14, "call_s": 8, "load": 19,
-                                    "cpu": 0.05, "timeout_s": 60, "start_s": 420}, {}, 20),
-    "jobs of five minutes": ({"workers": 1, "instances": 9, "call_s": 300, "load": 0.02,
-                              "timeout_s": 3600, "queue_s": 3600}, {}, 14),
-    "slower release": ({"workers": 4, "instances": 8, "call_s": 0.2, "load": 100},
+    "model server with idle CPU": ({"workers": 16, "instances": 14, "call_duration": "8s",
+                                    "load": 19,
+                                    "cpu": 0.05, "timeout": "60s", "startup": "7m"}, {}, 20),
+    "jobs of five minutes": ({"workers": 1, "instances": 9, "call_duration": "5m", "load": 0.02,
+                              "timeout": "1h", "max_queue_time": "1h"}, {}, 14),
+    "slower release": ({"workers": 4, "instances": 8, "call_duration": "200ms", "load": 100},
                        {"capacity": 1 / 3}, 30),
-    "slower release behind a backlog": ({"workers": 4, "instances": 8, "call_s": 0.2, "load": 100,
+    "slower release behind a backlog": ({"workers": 4, "instances": 8, "call_duration": "200ms",
+                                         "load": 100,
                                          **HIDDEN}, {"capacity": 1 / 3}, 30),
-    "step behind a backlog": ({"workers": 2, "instances": 2, "call_s": 0.2, "load": 8, **HIDDEN},
+    "step behind a backlog": ({"workers": 2, "instances": 2, "call_duration": "200ms",
+                               "load": 8, **HIDDEN},
                               {"load": 5.6}, 10),
-    "step that stalls the scrapes": ({"workers": 2, "instances": 2, "call_s": 0.2, "load": 8,
+    "step that stalls the scrapes": ({"workers": 2, "instances": 2, "call_duration": "200ms",
+                                      "load": 8,
                                       **SCRAPED}, {"load": 5.6}, 15),
 }
-SMALL = {"workers": 2, "instances": 2, "call_s": 0.3, "load": 6, "timeout_s": 10, **HIDDEN}
+SMALL = {"workers": 2, "instances": 2, "call_duration": "300ms", "load": 6, "timeout": "10s", **HIDDEN}
 
 
 def simulate(folder, scenario):
@@ -43,7 +48,7 @@ def simulate(folder, scenario):
 
 
 def simulate_hours(folder, hours, keys, *events):
-    return simulate(folder, {"timeout_s": 5, "length_s": 3600 * hours, "to_s": 3600 * hours,
+    return simulate(folder, {"timeout": "5s", "duration": f"{hours}h", "to": f"{hours}h",
                              "target": {"min": 1, "max": 60}, "events": events, **keys})
 
 
@@ -66,12 +71,13 @@ def test_sample_of_circuits_loses_no_calls():
 def test_service_is_served_at_a_bounded_cost(name, tmp_path):
     keys, event, most = SERVICES[name]
     target = {"min": 1, "max": 100}
-    if "scrape_s" in keys:
+    if "scrape_interval" in keys:
         target["histogram"] = "http_request_duration_seconds[60s]"
     # An overload may last 5 minutes plus two start-up times.
-    scenario = {"timeout_s": 5, "queue_s": 30, "length_s": 60 * MINUTES, "to_s": 60 * MINUTES,
-                "from_s": 60 * (EVENT_MINUTE + 6) if event else 0, "target": target, **keys,
-                "events": [{"from_s": 60 * EVENT_MINUTE, **event}]}
+    scenario = {"timeout": "5s", "max_queue_time": "30s",
+                "duration": f"{MINUTES}m", "to": f"{MINUTES}m",
+                "from": f"{EVENT_MINUTE + 6}m" if event else 0, "target": target, **keys,
+                "events": [{"from": f"{EVENT_MINUTE}m", **event}]}
     result = simulate(tmp_path, scenario)
     sizes = [keys["instances"]] + [decision["after"] for decision in result["decisions"]]
     assert result["good"] >= 0.995 and sizes[-1] <= most, (result["good"], sizes)
@@ -80,25 +86,26 @@ def test_service_is_served_at_a_bounded_cost(name, tmp_path):
 @pytest.mark.parametrize("name", ["step behind a backlog", "waits on I/O"])
 def test_only_an_overload_is_reported_as_one(name, tmp_path):
     keys, event, _ = SERVICES[name]
-    decisions = simulate_hours(tmp_path, 1, keys, {"from_s": 900, **event})["decisions"]
+    decisions = simulate_hours(tmp_path, 1, keys, {"from": "15m", **event})["decisions"]
     assert any("seem to wait" in d["reason"] for d in decisions) == bool(event), decisions
 
 
 @pytest.mark.parametrize("event", [{"fails": 0.01}, {"fails": 0.05}, {"bottleneck": 5.4}], ids=str)
 def test_lasting_fault_does_not_lead_to_the_max(event, tmp_path):
-    result = simulate_hours(tmp_path, 4, SMALL, {"from_s": 1800, **event})
+    result = simulate_hours(tmp_path, 4, SMALL, {"from": "30m", **event})
     assert result["replica_hours"] < 4 * (5 if "fails" in event else 15), result["replica_hours"]
 
 
 @pytest.mark.parametrize("keys, events", [
-    pytest.param(HIDDEN, [{"from_s": 0, "to_s": 1800, "slower_s": 0.4},
-                          {"from_s": 10800, "capacity": 0.4}], id="earlier latency"),
-    pytest.param({"scrape_s": 15, "cpu": 0.95}, [{"from_s": 10800, "blocks_s": 0.6}],
+    pytest.param(HIDDEN, [{"from": "0s", "to": "30m", "added_latency": "400ms"},
+                          {"from": "3h", "capacity": 0.4}], id="earlier latency"),
+    pytest.param({"scrape_interval": "15s", "cpu": 0.95}, [{"from": "3h", "blocked_time": "600ms"}],
                  id="blocked workers with only CPU"),
-    pytest.param({}, [{"from_s": 9000, "no_metrics": 1}, {"from_s": 10800, "load": 3}],
+    pytest.param({}, [{"from": "150m", "no_metrics": 1}, {"from": "3h", "load": 3}],
                  id="load returns without metrics"),
 ])
 def test_scale_in_does_not_hide_a_later_overload(keys, events, tmp_path):
-    service = {"workers": 4, "instances": 8, "call_s": 0.2, "load": 100, "from_s": 11400, **keys}
-    fall = {"from_s": 3600, "load": 0.3, "over_s": 3600}
+    service = {"workers": 4, "instances": 8, "call_duration": "200ms",
+               "load": 100, "from": "190m", **keys}
+    fall = {"from": "1h", "load": 0.3, "ramp": "1h"}
     assert simulate_hours(tmp_path, 4, service, fall, *events)["good"] > 0.995

@@ -3,50 +3,50 @@
 # make 300 per second, with a timeout of one second. Results cover the ten minutes from
 # the start of the fault.
 all:
-  length_s: 720
-  from_s: 60
-  to_s: 660
+  duration: 12m
+  from: 60s
+  to: 11m
   agents: 10
   load: 300
   instances: 7
   capacity: 50
-  queue_s: 3
-  timeout_s: 1
-  slow_s: 0.5
+  max_queue_time: 3s
+  timeout: 1s
+  slow_call_duration: 500ms
 
 scenarios:
   fails-15:
     about: 15% of calls fail, regardless of load
-    events: [{from_s: 60, fails: 0.15}]
+    events: [{from: 60s, fails: 0.15}]
   fails-60:
     about: 60% of calls fail, regardless of load
-    events: [{from_s: 60, fails: 0.6}]
+    events: [{from: 60s, fails: 0.6}]
   overload:
     about: the load is three times the capacity
-    possible: 350
-    events: [{from_s: 60, load: 3.5}]
+    max_goodput: 350
+    events: [{from: 60s, load: 3.5}]
   overload-retries:
     about: threefold overload, with three attempts per call
-    possible: 350
+    max_goodput: 350
     tries: 3
-    events: [{from_s: 60, load: 3.5}]
+    events: [{from: 60s, load: 3.5}]
   retry-storm:
     about: capacity drops for 20 s, and a retry storm sustains the overload
     tries: 3
-    events: [{from_s: 60, to_s: 80, capacity: 0.3}]
+    events: [{from: 60s, to: 80s, capacity: 0.3}]
   refuses:
     about: the service refuses all calls for two minutes
-    to_s: 180
-    events: [{from_s: 60, to_s: 180, refuses: true}]
+    to: 3m
+    events: [{from: 60s, to: 3m, refuses: true}]
   hangs:
     about: all calls hang for two minutes
-    to_s: 180
-    events: [{from_s: 60, to_s: 180, hangs: true}]
+    to: 3m
+    events: [{from: 60s, to: 3m, hangs: true}]
   one-of-seven:
     about: one instance fails all calls, with a circuit per instance
     load: 240
     circuit: {each: instance}
-    events: [{from_s: 60, fails: 1, instance: 3}]
+    events: [{from: 60s, fails: 1, instance: 3}]
   slow:
     about: all responses are slow, but none fails
-    events: [{from_s: 60, slower_s: 0.6}]
+    events: [{from: 60s, added_latency: 600ms}]

@@ -13,6 +13,7 @@ SQS_METRICS = {"sqs/visible": [VISIBLE], "sqs/in-flight": [IN_FLIGHT],
 
 BATCH_SIZE = 500  # The most series that CloudWatch returns in one call.
 DIMENSIONS_MAX = 30
+PERIODS_S = {"1m": 60, "60s": 60, "5m": 300, "300s": 300}
 CACHE_S = 55  # CloudWatch has one value a minute at best, and charges for each read.
 # With basic monitoring, EC2 publishes a period of 5 minutes up to 5 minutes after its end. That
 # value is the newest for another 5 minutes.
@@ -36,14 +37,14 @@ def parse_selector(selector):
 
 def parse_series(metric, labels):
     namespace, _, name = metric.removeprefix("cloudwatch/").rpartition("/")
-    statistic, period = labels.pop("stat", "Average"), labels.pop("period", "60")
+    statistic, period = labels.pop("stat", "Average"), labels.pop("period", "1m")
     if not TEXT.fullmatch(namespace) or not TEXT.fullmatch(name):
         raise Failure(f"invalid metric {metric!r}: expected cloudwatch/NAMESPACE/NAME")
     if not STATISTIC.fullmatch(statistic):
         raise Failure("stat must be Average, Sum, Minimum, Maximum, SampleCount, or such as p99")
-    if period not in ("60", "300") or len(labels) > DIMENSIONS_MAX:
-        raise Failure(f"period must be 60 or 300, with at most {DIMENSIONS_MAX} dimensions")
-    return Series(namespace, name, tuple(sorted(labels.items())), statistic, int(period))
+    if period not in PERIODS_S or len(labels) > DIMENSIONS_MAX:
+        raise Failure(f"period must be 1m or 5m, with at most {DIMENSIONS_MAX} dimensions")
+    return Series(namespace, name, tuple(sorted(labels.items())), statistic, PERIODS_S[period])
 
 
 def newest_value(series, points):

@@ -848,7 +848,7 @@ spec:
                 enum: [adaptive, threshold]
               timeout:
                 type: string
-                description: 'timeout of a whole call, including retries and backoff; a duration of at most 1d'
+                description: 'timeout of a whole call, including retries and backoff; at most 1d'
                 pattern: '^(0|([0-9]*[.]?[0-9]+(ns|us|ms|s|m|h|d))+)$'
               windowS:
                 type: integer

@@ -6,10 +6,10 @@ const canOperate = (region, namespace = '', role = 'operator') => user.can_write
 
 /* The form fields of each action, in addition to the note. */
 const actions = {
-	hold: { text: 'Set …', title: 'Set $', fields: ['replicas', 'for_s'] },
-	pause: { text: 'Pause …', title: 'Pause scaling of $', fields: ['for_s'] },
+	hold: { text: 'Set …', title: 'Set $', fields: ['replicas', 'for'] },
+	pause: { text: 'Pause …', title: 'Pause scaling of $', fields: ['for'] },
 	resume: { text: 'Resume …', title: 'Remove the override of $', fields: [] },
-	force: { text: 'Force …', title: 'Force $', fields: ['state', 'for_s'] },
+	force: { text: 'Force …', title: 'Force $', fields: ['state', 'for'] },
 	release: { text: 'Release …', title: 'Remove the override of $', fields: [] },
 	rollback: { text: 'Roll back …', title: 'Roll back the bundle of $', fields: [], on: 'region' },
 	approve: { text: 'Approve …', title: 'Approve the rollout in $', fields: ['version'], on: 'region', role: 'author',
@@ -29,13 +29,13 @@ function renderActions({ circuit, region }, key, size, overridden) {
 	return html`${commandButton('regent ' + command)}${canOperate(region, key.split('/')[1]) && names.map(n => actionButton(n, key, size))}`;
 }
 
-const DURATIONS = { 900: '15 min', 3600: '1 h', 7200: '2 h', 28800: '8 h', 86400: '24 h' };
+const DURATIONS = { '15m': '15 min', '1h': '1 h', '2h': '2 h', '8h': '8 h', '24h': '24 h' };
 const fields = {
 	replicas: size => html`<label>Replicas<input name="replicas" type="number" min="0" value="${size}" required></label>`,
 	version: version => html`<label>Version<input name="version" value="${version}" readonly></label>`,
 	state: () => html`<label>State<select name="state"><option>open<option>closed</select></label>`,
-	for_s: () => html`<label>Duration<select name="for_s">${Object.entries(DURATIONS).map(([s, text]) =>
-		html`<option value="${s}" ${s === '3600' && 'selected'}>${text}`)}</select></label>`,
+	for: () => html`<label>Duration<select name="for">${Object.entries(DURATIONS).map(([value, text]) =>
+		html`<option value="${value}" ${value === '1h' && 'selected'}>${text}`)}</select></label>`,
 };
 
 function openActionDialog({ act: action, on: subject, value }) {
@@ -54,7 +54,7 @@ ${help && html`<p class="dim">${help}</p>`}${names.map(f => fields[f](value))}
 async function submitAction(box, action, subject) {
 	const body = { [actions[action].on ?? 'key']: subject }, go = $('.primary', box);
 	for (const [name, value] of new FormData($('form', box)))
-		body[name] = /^(replicas|for_s|version)$/.test(name) ? +value : value;
+		body[name] = /^(replicas|version)$/.test(name) ? +value : value;
 	go.disabled = true;
 	try {
 		await request('actions/' + action, { method: 'POST', headers: { 'Regent-Act': 1 }, body: JSON.stringify(body) });

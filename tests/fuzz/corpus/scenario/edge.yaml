@@ -1,1 +1,1 @@
-scenarios: {a: {agents: 1000, instances: 1000, capacity: 0.01, load: 0, length_s: 3, from_s: 0, to_s: 1}}
+scenarios: {a: {agents: 1000, instances: 1000, capacity: 0.01, load: 0, duration: 3s, from: 0s, to: 1s}}

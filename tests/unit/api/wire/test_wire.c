@@ -140,8 +140,8 @@ invalid_field_is_named_in_error(void **state)
 	expect_refused(WIRE_HELLO, "{\"protocol\":1,\"program\":null}",
 	    "message hello: field \"program\" is missing");
 	expect_refused(WIRE_HELLO,
-	    "{\"protocol\":1,\"program\":\"x\",\"colour\":1}",
-	    "message hello: unknown field \"colour\"");
+	    "{\"protocol\":1,\"program\":\"x\",\"programme\":1}",
+	    "message hello: unknown field \"programme\"; did you mean \"program\"?");
 	expect_refused(WIRE_HELLO, "[]",
 	    "message hello: expected a map, got array");
 	expect_refused(WIRE_BYE, "{\"agent\":\"a\",\"epoch\":18446744073709551616}",

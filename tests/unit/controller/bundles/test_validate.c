@@ -104,7 +104,7 @@ tests_may_use_the_simulator(void **state)
 	file_put(w, "circuit.rego", CIRCUIT);
 	file_put(w, "scaling_test.rego",
 	    "package scaling_test\n\n"
-	    "run := regent.simulate({\"length_s\": 1800, \"load\": 100})\n\n"
+	    "run := regent.simulate({\"duration\": \"30m\", \"load\": 100})\n\n"
 	    "test_it_is_obeyed if run.minutes[29].replicas == 3\n");
 	assert_int_equal(validate(w), OK);
 }

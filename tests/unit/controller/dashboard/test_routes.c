@@ -286,7 +286,7 @@ roles_limit_the_visible_regions(void **state)
 
 /* Actions */
 
-#define HOLD "{\"key\":\"" WEB "\",\"replicas\":5,\"for_s\":60,\"note\":\"sale\"}"
+#define HOLD "{\"key\":\"" WEB "\",\"replicas\":5,\"for\":\"1m\",\"note\":\"sale\"}"
 
 static void
 action_is_attributed_to_the_operator(void **state)
@@ -350,8 +350,9 @@ action_body_is_validated(void **state)
 	expect_post("hold", "{\"key\":\"" WEB "\"}", 400, "`note`");
 	expect_post("hold", "{", 400, "not valid JSON");
 	expect_post("hold", "[[[[[[1]]]]]]", 400, "not valid JSON");
-	expect_post("hold", "{\"note\":\"x\",\"for_s\":\"long\"}", 400, "seconds");
-	expect_post("hold", "{\"note\":\"x\",\"for_s\":0}", 400, "seconds");
+	expect_post("hold", "{\"note\":\"x\",\"for\":60}", 400, "as in 60s");
+	expect_post("hold", "{\"note\":\"x\",\"fro\":\"1m\"}", 400, "did you mean");
+	expect_post("hold", "{\"note\":\"x\",\"for\":0}", 400, "not between");
 	expect_post("hold", "{\"note\":\"x\"}", 400, "key");
 	expect_post("delete", HOLD, 404, "no such path");
 	assert_int_equal(m.n_log, 0);

@@ -135,6 +135,7 @@ static const struct {
 	    "series[0].time" },
 	{ "regent.pipeline({}, [{\"time\": 5, \"input\": {}}, {\"time\": 5, "
 	    "\"input\": {}}])", "series[1].time: must be later" },
+	{ "regent.pipeline({}, [{\"time\": 5, \"inpt\": {}}])", "did you mean \"input\"" },
 	{ "regent.pipeline({}, [{\"time\": 5}])", "series[0].input" },
 	{ "regent.pipeline({}, [{\"time\": 5, \"input\": "
 	    "{\"current_replicas\": \"3\"}}])", "current_replicas" },

@@ -6,8 +6,8 @@
 #include "decision/breaker/limiter.h"
 
 /* Five instances serve 50 calls per second, and keep working on calls that have timed out. */
-#define DEPENDENCY "circuit: {}, instances: 5, capacity: 10, load: 25, queue_s: 600, " \
-	"slow_s: 5, nameless: true, length_s: 125, from_s: 30, to_s: 90, "
+#define DEPENDENCY "circuit: {}, instances: 5, capacity: 10, load: 25, max_queue_time: 10m, " \
+	"slow_call_duration: 5s, anonymous: true, duration: 125s, from: 30s, to: 90s, "
 
 enum { FAULT_END_S = 90 };
 
@@ -45,8 +45,8 @@ overload_is_served_from_its_onset(void **state)
 		double good; /* Share of the capacity, of which round robin wastes some. */
 		int recovery_s; /* An agent with few calls adjusts its limit only once a second. */
 	} cases[] = {
-		{ "agents: 1, tries: 3, insists: true", 0.8, 3 },
-		{ "agents: 1, timeout_s: 10", 0.85, 3 },
+		{ "agents: 1, tries: 3, retry_rejected: true", 0.8, 3 },
+		{ "agents: 1, timeout: 10s", 0.85, 3 },
 		{ "agents: 5", 0.8, 5 },
 		{ "agents: 20, tries: 3", 0.75, 10 },
 	};
@@ -56,8 +56,8 @@ overload_is_served_from_its_onset(void **state)
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		struct seen seen;
 
-		snprintf(keys, sizeof(keys), "possible: 50, %s, "
-		    "events: [{from_s: 30, to_s: 90, load: 6}]", cases[i].keys);
+		snprintf(keys, sizeof(keys), "max_goodput: 50, %s, "
+		    "events: [{from: 30s, to: 90s, load: 6}]", cases[i].keys);
 		seen = play("regent", keys);
 		if (seen.result.good < cases[i].good || seen.result.opened != 0 ||
 		    seen.last_loss_s >= FAULT_END_S + cases[i].recovery_s)
@@ -70,10 +70,10 @@ static void
 faults_without_a_fatal_queue_reject_nothing(void **state)
 {
 	static const char *const cases[] = {
-		"agents: 1, events: [{from_s: 30, fails: 0.2}]",
-		"agents: 1, events: [{from_s: 30, slower_s: 0.6}]",
-		"agents: 1, timeout_s: 10, events: [{from_s: 30, slower_s: 4, fails: 0.3}]",
-		"agents: 1, timeout_s: 30, events: [{from_s: 30, to_s: 60, load: 2.6}]",
+		"agents: 1, events: [{from: 30s, fails: 0.2}]",
+		"agents: 1, events: [{from: 30s, added_latency: 600ms}]",
+		"agents: 1, timeout: 10s, events: [{from: 30s, added_latency: 4s, fails: 0.3}]",
+		"agents: 1, timeout: 30s, events: [{from: 30s, to: 60s, load: 2.6}]",
 	};
 
 	UNUSED(state);
@@ -86,8 +86,8 @@ faults_without_a_fatal_queue_reject_nothing(void **state)
 static void
 limit_that_only_costs_goodput_is_raised(void **state)
 {
-	struct seen seen = play("regent", "agents: 1, events: [{from_s: 30, to_s: 50, load: 6}, "
-	    "{from_s: 45, slower_s: 0.5}]");
+	struct seen seen = play("regent", "agents: 1, events: [{from: 30s, to: 50s, load: 6}, "
+	    "{from: 45s, added_latency: 500ms}]");
 
 	UNUSED(state);
 	assert_in_range(seen.last_loss_s, 45, 70);

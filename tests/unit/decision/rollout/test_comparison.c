@@ -184,7 +184,7 @@ harm_to_one_circuit_fails(void **state)
 		{ ERRORS(0.1), CALLS("\"retries\": {\"max\": 1, \"per_try_timeout\": \"20ms\"}"),
 		    "per_try_timeout none -> 20ms", .ticks = 3 },
 		{ ERRORS(0.1), CALLS("\"max_concurrency\": 2"), "max_concurrency", .ticks = 3 },
-		{ TIMEOUT(2000), TIMEOUT("x"), "invalid settings", .ticks = 3 },
+		{ TIMEOUT(2000), TIMEOUT(x), "invalid settings", .ticks = 3 },
 	};
 
 	UNUSED(state);

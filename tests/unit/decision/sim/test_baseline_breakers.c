@@ -9,7 +9,7 @@ static void
 healthy_service_rejects_nothing(void **state)
 {
 	struct arena *arena = arena_new();
-	struct sim_scenario s = scenario_of(arena, "length_s: 120, to_s: 120, "
+	struct sim_scenario s = scenario_of(arena, "duration: 2m, to: 2m, "
 	    "events: [{fails: 0.04}]");
 
 	UNUSED(state);
@@ -28,8 +28,8 @@ each_breaker_sheds_its_share_in_an_outage(void **state)
 	static const double least[] = { 0.006, 0.06, 0.2, 0.8 };
 	static const double most[] = { 0.008, 0.07, 0.3, 0.9 };
 	struct arena *arena = arena_new();
-	struct sim_scenario s = scenario_of(arena, "length_s: 200, to_s: 160, "
-	    "settle_s: 10, events: [{from_s: 60, to_s: 160, refuses: true}]");
+	struct sim_scenario s = scenario_of(arena, "duration: 200s, to: 160s, "
+	    "settle_time: 10s, events: [{from: 60s, to: 160s, refuses: true}]");
 
 	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(rules); i++) {
@@ -49,8 +49,8 @@ static void
 one_failing_client_does_not_affect_others(void **state)
 {
 	struct arena *arena = arena_new();
-	struct sim_scenario s = scenario_of(arena, "length_s: 180, to_s: 180, "
-	    "events: [{from_s: 60, fails: 1, agent: 4}]");
+	struct sim_scenario s = scenario_of(arena, "duration: 3m, to: 3m, "
+	    "events: [{from: 60s, fails: 1, agent: 4}]");
 
 	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(rules); i++) {

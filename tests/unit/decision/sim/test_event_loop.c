@@ -46,8 +46,8 @@ static void
 a_seed_gives_the_same_calls_everywhere(void **state)
 {
 	struct arena *arena = arena_new();
-	struct sim_scenario s = scenario_of(arena, "length_s: 100, to_s: 100, "
-	    "tries: 2, events: [{from_s: 50, to_s: 80, load: 4, over_s: 10}]");
+	struct sim_scenario s = scenario_of(arena, "duration: 100s, to: 100s, "
+	    "tries: 2, events: [{from: 50s, to: 80s, load: 4, ramp: 10s}]");
 	struct totals seen = run_and_count(&s, 1, "none"),
 		      other = run_and_count(&s, 2, "none");
 
@@ -63,8 +63,8 @@ static void
 all_breakers_see_the_same_calls(void **state)
 {
 	struct arena *arena = arena_new();
-	struct sim_scenario s = scenario_of(arena, "length_s: 100, to_s: 100, "
-	    "events: [{from_s: 20, load: 4}]");
+	struct sim_scenario s = scenario_of(arena, "duration: 100s, to: 100s, "
+	    "events: [{from: 20s, load: 4}]");
 	struct totals none = run_and_count(&s, 7, "none"),
 		      envoy = run_and_count(&s, 7, "envoy");
 
@@ -85,12 +85,12 @@ static void
 clients_retry_rejected_calls(void **state)
 {
 	struct arena *arena = arena_new();
-	struct sim_scenario s = scenario_of(arena, "length_s: 100, to_s: 100, "
-	    "tries: 3, insists: true, events: [{from_s: 10, refuses: true}]");
+	struct sim_scenario s = scenario_of(arena, "duration: 100s, to: 100s, "
+	    "tries: 3, retry_rejected: true, events: [{from: 10s, refuses: true}]");
 	struct totals insist = run_and_count(&s, 1, "gobreaker"), accept;
 
 	UNUSED(state);
-	s.insists = 0;
+	s.retry_rejected = 0;
 	accept = run_and_count(&s, 1, "gobreaker");
 	assert_int_equal(insist.made, accept.made);
 	assert_true(insist.denied > 2 * accept.denied);
@@ -101,8 +101,8 @@ static void
 result_reports_recovery_time(void **state)
 {
 	struct arena *arena = arena_new();
-	struct sim_scenario s = scenario_of(arena, "length_s: 200, to_s: 100, "
-	    "from_s: 50, events: [{from_s: 50, to_s: 100, refuses: true}]");
+	struct sim_scenario s = scenario_of(arena, "duration: 200s, to: 100s, "
+	    "from: 50s, events: [{from: 50s, to: 100s, refuses: true}]");
 	struct sim_run_result r = run_of(&s, (struct sim_run_options){ 0 });
 
 	UNUSED(state);
@@ -120,8 +120,8 @@ static void
 events_cannot_make_endless_calls(void **state)
 {
 	struct arena *arena = arena_new();
-	struct sim_scenario s = scenario_of(arena, "length_s: 2, to_s: 2, "
-	    "from_s: 0, load: 100000, events: [{load: 1000}, {load: 1000}]");
+	struct sim_scenario s = scenario_of(arena, "duration: 2s, to: 2s, "
+	    "from: 0s, load: 100000, events: [{load: 1000}, {load: 1000}]");
 
 	UNUSED(state);
 	assert_in_range(run_and_count(&s, 1, "none").made, 198000, 202000);
@@ -153,8 +153,8 @@ circuit_protects_a_failed_service_and_recovers(void **state)
 {
 	struct arena *arena = arena_new();
 	struct pipeline_policy *policy = policy_of(arena);
-	struct sim_scenario s = scenario_of(arena, "length_s: 300, to_s: 180, "
-	    "settle_s: 10, events: [{from_s: 60, to_s: 180, refuses: true}]");
+	struct sim_scenario s = scenario_of(arena, "duration: 5m, to: 3m, "
+	    "settle_time: 10s, events: [{from: 60s, to: 3m, refuses: true}]");
 	struct sim_run_options options = { .policy = policy,
 		.breaker = sim_breaker_find("regent") };
 	struct sim_run_result r = run_of(&s, options), again;
@@ -187,8 +187,8 @@ run_default(uint64_t seed, const char *text)
 static void
 one_agent_handles_a_hang_like_a_library(void **state)
 {
-	const char *text = "length_s: 220, to_s: 180, agents: 1, load: 10, "
-	    "events: [{from_s: 60, to_s: 180, hangs: true}]";
+	const char *text = "duration: 220s, to: 3m, agents: 1, load: 10, "
+	    "events: [{from: 60s, to: 3m, hangs: true}]";
 
 	UNUSED(state);
 	for (uint64_t seed = 1; seed <= 3; seed++) {
@@ -203,8 +203,8 @@ one_agent_handles_a_hang_like_a_library(void **state)
 static void
 fleet_sends_one_probe_at_a_time(void **state)
 {
-	const char *text = "length_s: 220, to_s: 180, agents: 20, load: 40, "
-	    "events: [{from_s: 60, to_s: 180, refuses: true}]";
+	const char *text = "duration: 220s, to: 3m, agents: 20, load: 40, "
+	    "events: [{from: 60s, to: 3m, refuses: true}]";
 
 	UNUSED(state);
 	for (uint64_t seed = 1; seed <= 3; seed++) {
@@ -219,9 +219,9 @@ fleet_sends_one_probe_at_a_time(void **state)
 static void
 one_faulty_agent_neither_opens_nor_holds_the_circuit(void **state)
 {
-	struct sim_run_result r = run_default(1, "length_s: 200, from_s: 150, "
-	    "to_s: 200, agents: 4, load: 40, events: [{from_s: 40, fails: 1, agent: 1}, "
-	    "{from_s: 100, to_s: 130, refuses: true}]");
+	struct sim_run_result r = run_default(1, "duration: 200s, from: 150s, "
+	    "to: 200s, agents: 4, load: 40, events: [{from: 40s, fails: 1, agent: 1}, "
+	    "{from: 100s, to: 130s, refuses: true}]");
 
 	UNUSED(state);
 	assert_int_equal(r.opened, 1);
@@ -232,8 +232,8 @@ static void
 relapse_recovers_under_a_limit(void **state)
 {
 	/* The demand does not rise, so only the relapse shows that load is the cause. */
-	struct sim_run_result r = run_default(1, "length_s: 240, from_s: 150, "
-	    "to_s: 240, possible: 105, events: [{from_s: 60, capacity: 0.3}]");
+	struct sim_run_result r = run_default(1, "duration: 4m, from: 150s, "
+	    "to: 4m, max_goodput: 105, events: [{from: 60s, capacity: 0.3}]");
 
 	UNUSED(state);
 	assert_in_range(r.good * 100, 25, 105);
@@ -246,25 +246,25 @@ circuit_serves_what_a_degraded_service_can(void **state)
 		const char *scenario;
 		double good; /* At least. */
 	} cases[] = {
-		{ "load: 30, possible: 18, events: [{from_s: 60, fails: 0.4}]", 0.94 },
-		{ "load: 30, timeout_s: 30, events: [{from_s: 60, slower_s: 4}]", 0.95 },
-		{ "load: 30, timeout_s: 30, events: [{from_s: 60, slower_s: 15}]", 0.9 },
+		{ "load: 30, max_goodput: 18, events: [{from: 60s, fails: 0.4}]", 0.94 },
+		{ "load: 30, timeout: 30s, events: [{from: 60s, added_latency: 4s}]", 0.95 },
+		{ "load: 30, timeout: 30s, events: [{from: 60s, added_latency: 15s}]", 0.9 },
 		/* Overload, first with an unbounded queue, then with fast rejections. */
-		{ "load: 25, possible: 50, tries: 3, slow_s: 5, queue_s: 600, "
-		  "events: [{from_s: 60, load: 6}]", 0.85 },
-		{ "load: 25, possible: 50, tries: 3, queue_s: 0.1, "
-		  "events: [{from_s: 60, load: 6}]", 0.85 },
+		{ "load: 25, max_goodput: 50, tries: 3, slow_call_duration: 5s, "
+		  "max_queue_time: 10m, events: [{from: 60s, load: 6}]", 0.85 },
+		{ "load: 25, max_goodput: 50, tries: 3, max_queue_time: 100ms, "
+		  "events: [{from: 60s, load: 6}]", 0.85 },
 		/* The many calls in flight at a slow service are not a queue. */
-		{ "load: 35, timeout_s: 4, slow_s: 5, events: [{slower_s: 1.5}, "
-		  "{from_s: 20, to_s: 70, capacity: 0.25}]", 0.75 },
+		{ "load: 35, timeout: 4s, slow_call_duration: 5s, events: [{added_latency: 1.5s}, "
+		  "{from: 20s, to: 70s, capacity: 0.25}]", 0.75 },
 	};
 	struct arena *arena = arena_new();
 	struct pipeline_policy *policy = policy_of(arena);
 
 	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
-		struct sim_scenario s = scenario_of(arena, arena_printf(arena, "length_s: 380, "
-		    "to_s: 360, agents: 1, instances: 1, nameless: true, %s", cases[i].scenario));
+		struct sim_scenario s = scenario_of(arena, arena_printf(arena, "duration: 380s, "
+		    "to: 6m, agents: 1, instances: 1, anonymous: true, %s", cases[i].scenario));
 		double good = run_of(&s, (struct sim_run_options){ .policy = policy,
 		    .breaker = sim_breaker_find("regent") }).good;
 
@@ -279,9 +279,9 @@ static void
 run_longer_than_a_day_counts_every_second(void **state)
 {
 	struct arena *arena = arena_new();
-	struct sim_scenario s = scenario_of(arena, "length_s: 90000, from_s: 87000, "
-	    "to_s: 90000, load: 0.2, instances: 2, "
-	    "events: [{from_s: 86000, slower_s: 0.3}]");
+	struct sim_scenario s = scenario_of(arena, "duration: 25h, from: 1450m, "
+	    "to: 25h, load: 0.2, instances: 2, "
+	    "events: [{from: 86000s, added_latency: 300ms}]");
 	struct sim_run_result result = run_of(&s, (struct sim_run_options){ 0 });
 
 	UNUSED(state);

@@ -35,9 +35,9 @@ static void
 scale_out_ends_the_overload(void **state)
 {
 	struct arena *arena = arena_new();
-	struct sim_scenario s = scenario_of(arena, "length_s: 600, to_s: 600, "
-	    "from_s: 300, start_s: 20, load: 200, "
-	    "events: [{from_s: 60, load: 4}]");
+	struct sim_scenario s = scenario_of(arena, "duration: 10m, to: 10m, "
+	    "from: 5m, startup: 20s, load: 200, "
+	    "events: [{from: 60s, load: 4}]");
 	struct sim_run_result none = run_of(&s, (struct sim_run_options){ 0 });
 	struct sim_run_result hpa = run_of(&s,
 	    (struct sim_run_options){ .scaler = sim_scaler_find("hpa") });

@@ -20,7 +20,7 @@ all_section_provides_defaults(void **state)
 	UNUSED(state);
 	assert_int_equal(reads(arena, "all: {load: 20, tries: 3}\n"
 	    "scenarios:\n"
-	    "  b: {about: a flood, load: 30, events: [{from_s: 5, load: 2}]}\n"
+	    "  b: {about: a flood, load: 30, events: [{from: 5s, load: 2}]}\n"
 	    "  a: {}\n", &all, &diag), OK);
 	assert_int_equal(all.n, 2);
 	assert_true(str_eq_c(all.items[0].name, "a"));
@@ -43,10 +43,10 @@ json_and_booleans_are_accepted(void **state)
 	struct diag diag;
 
 	UNUSED(state);
-	assert_int_equal(reads(arena, "{\"scenarios\": {\"a\": {\"insists\": "
+	assert_int_equal(reads(arena, "{\"scenarios\": {\"a\": {\"retry_rejected\": "
 	    "true, \"events\": [{\"hangs\": true}, {\"refuses\": 1}]}}}", &all,
 	    &diag), OK);
-	assert_true(all.items[0].insists == 1);
+	assert_true(all.items[0].retry_rejected == 1);
 	assert_true(all.items[0].events[0].hangs == 1);
 	assert_true(all.items[0].events[1].refuses == 1);
 	arena_free(arena);
@@ -64,24 +64,25 @@ errors_name_the_key(void **state)
 		    "scenarios.a.agents: must be an integer from 1 to 1000" },
 		{ "scenarios: {a: {agents: 2.5}}",
 		    "scenarios.a.agents: must be an integer from 1 to 1000" },
-		{ "scenarios: {a: {timeout_s: 61}}",
-		    "scenarios.a: a load above 100000, or a timeout_s or slower_s above 60, "
+		{ "scenarios: {a: {timeout: 61s}}",
+		    "scenarios.a: a load above 100000, or a timeout or added_latency above 60s, "
 		    "needs the key workers" },
-		{ "scenarios: {a: {timeout_s: 3601}}",
-		    "scenarios.a.timeout_s: must be from 0.05 to 3600" },
+		{ "scenarios: {a: {timeout: 3601s}}",
+		    "scenarios.a.timeout: 3601s is not between 50ms and 1h" },
+		{ "scenarios: {a: {timeout: 5}}", "scenarios.a.timeout: 5 needs a unit, as in 5s" },
 		{ "scenarios: {a: {load: true}}",
 		    "scenarios.a.load: must be a number" },
 		{ "scenarios: {a: {events: [{}, {hang: 1}]}}",
 		    "scenarios.a.events[1].hang: unknown key; did you mean "
 		    "hangs?" },
-		{ "scenarios: {a: {events: [{from_s: 9, to_s: 9}]}}",
-		    "scenarios.a.events[0]: to_s must be after from_s" },
+		{ "scenarios: {a: {events: [{from: 9s, to: 9s}]}}",
+		    "scenarios.a.events[0]: `to` must be after `from`" },
 		{ "scenarios: {a: {events: 1}}",
 		    "scenarios.a.events: must be an array of at most 16 "
 		    "events" },
-		{ "scenarios: {a: {length_s: 60}}",
-		    "scenarios.a: expected from_s < to_s <= length_s, got 60, "
-		    "660 and 60" },
+		{ "scenarios: {a: {duration: 60s}}",
+		    "scenarios.a: expected from < to <= duration, got 60s, "
+		    "660s and 60s" },
 		{ "scenarios: {a: 1}", "scenarios.a: must be an object" },
 		{ "scenarios: {a: {about: 1}}",
 		    "scenarios.a.about: must be a string" },

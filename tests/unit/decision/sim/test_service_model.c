@@ -63,7 +63,7 @@ overload_queues_and_then_rejects(void **state)
 	struct arena *arena = arena_new();
 	/* Twice the capacity. */
 	struct sim_scenario s = scenario_of(arena,
-	    "instances: 5, capacity: 10, queue_s: 2");
+	    "instances: 5, capacity: 10, max_queue_time: 2s");
 	struct service *service = service_new(&s);
 	struct served served = serve(service, 0, 60000, 1);
 
@@ -84,7 +84,7 @@ static void
 new_instances_serve_after_their_start(void **state)
 {
 	struct arena *arena = arena_new();
-	struct sim_scenario s = scenario_of(arena, "instances: 2, start_s: 30");
+	struct sim_scenario s = scenario_of(arena, "instances: 2, startup: 30s");
 	struct service *service = service_new(&s);
 
 	UNUSED(state);
@@ -110,8 +110,8 @@ static void
 an_update_adds_instances_for_as_long_as_it_lasts(void **state)
 {
 	struct arena *arena = arena_new();
-	struct sim_scenario s = scenario_of(arena, "instances: 7, start_s: 1, "
-	    "events: [{from_s: 10, to_s: 20, surge: 0.25}]");
+	struct sim_scenario s = scenario_of(arena, "instances: 7, startup: 1s, "
+	    "events: [{from: 10s, to: 20s, surge: 0.25}]");
 	struct service *service = service_new(&s);
 
 	UNUSED(state);
@@ -131,9 +131,9 @@ events_start_and_end(void **state)
 {
 	struct arena *arena = arena_new();
 	struct sim_scenario s = scenario_of(arena, "events: ["
-	    "{from_s: 10, to_s: 20, refuses: true, warm_s: 10}, "
-	    "{from_s: 30, to_s: 40, fails: 1, instance: 3}, "
-	    "{from_s: 50, to_s: 60, fails: 1, every_s: 4}]");
+	    "{from: 10s, to: 20s, refuses: true, warm_up: 10s}, "
+	    "{from: 30s, to: 40s, fails: 1, instance: 3}, "
+	    "{from: 50s, to: 60s, fails: 1, period: 4s}]");
 	struct service *service = service_new(&s);
 
 	UNUSED(state);

@@ -11,9 +11,9 @@
 	"desired_replicas := 3 if regent.simulate({}).good > 0\n"
 /* The load triples after a minute. */
 #define LOAD_SPIKE \
-	"{\"length_s\": 300, \"to_s\": 300, \"load\": 60, " \
-	"\"capacity\": 20, \"instances\": 4, \"start_s\": 10, " \
-	"\"events\": [{\"from_s\": 60, \"load\": 3}], \"target\": {"
+	"{\"duration\": \"5m\", \"to\": \"5m\", \"load\": 60, " \
+	"\"capacity\": 20, \"instances\": 4, \"startup\": \"10s\", " \
+	"\"events\": [{\"from\": \"60s\", \"load\": 3}], \"target\": {"
 
 /* Evaluates `expr` with the policy, and returns the result as JSON or the error. */
 static const char *
@@ -107,8 +107,7 @@ static const struct {
 	{ "regent.simulate({\"lod\": 1})",
 	    "scenario.lod: unknown key; did you mean load?" },
 	{ "regent.simulate({1: 1})", "scenario.1: unknown key" },
-	{ "regent.simulate({\"length_s\": 10})", "expected from_s < to_s <= "
-	    "length_s" },
+	{ "regent.simulate({\"duration\": \"10s\"})", "expected from < to <= duration" },
 	{ "regent.simulate({\"target\": {\"min\": -1}})",
 	    "scenario.target: min" },
 	{ "regent.simulate({\"target\": {\"entry\": \"nowhere\"}})",

@@ -162,7 +162,7 @@ static void
 duration_goes_to_its_bucket(void **state)
 {
 	struct fixture *f = fixture_new("[{match: m, target: t, "
-	    "signal: calls, unit: s, slow_ms: 200}]");
+	    "signal: calls, unit: s, slow_call_duration: 200ms}]");
 	const struct metric_update *update = &f->builder.update;
 
 	UNUSED(state);

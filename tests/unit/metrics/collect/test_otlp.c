@@ -209,7 +209,7 @@ static void
 histogram_yields_latencies_and_a_count(void **state)
 {
 	struct fixture *f = fixture_new(
-	    "- {match: took, target: web, signal: calls, slow_ms: 100}\n"
+	    "- {match: took, target: web, signal: calls, slow_call_duration: 100ms}\n"
 	    "- {match: took_count, target: web, signal: health}\n");
 
 	UNUSED(state);

@@ -192,7 +192,7 @@ static void
 buckets_may_arrive_in_separate_requests(void **state)
 {
 	struct fixture *f = fixture_new(
-	    "- {match: lat, target: a, signal: calls, slow_ms: 100}\n");
+	    "- {match: lat, target: a, signal: calls, slow_call_duration: 100ms}\n");
 	const struct recorded_totals *a;
 	double round;
 

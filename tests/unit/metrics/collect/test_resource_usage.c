@@ -53,7 +53,7 @@ static void
 open_groups(struct fixture *f, const char *key, const char *rest)
 {
 	struct diag diag = { 0 };
-	const char *yaml = arena_printf(f->arena, "%s: [{interval_s: 1, "
+	const char *yaml = arena_printf(f->arena, "%s: [{interval: 1s, "
 	    "target: a, %s}]", key, rest);
 
 	if (groups_open(f->arena, fixture_yaml(f->arena, yaml),
@@ -256,8 +256,8 @@ invalid_config_error_names_the_field(void **state)
 		{ "process: [{pid_file: /x, target: a, cpu: throttled}]",
 		    "throttled is not one of" },
 		{ "machine: [{target: a, cpus: 0}]", "\"cpus\"" },
-		{ "machine: [{target: a}, {target: a, interval_s: 0}]",
-		    "machine[1]: \"interval_s\"" },
+		{ "machine: [{target: a}, {target: a, interval: 0s}]",
+		    "machine[1]: interval: 0s is not between" },
 	};
 	struct arena *arena = arena_new();
 	struct recorder recorder;

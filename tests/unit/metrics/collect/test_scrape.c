@@ -58,7 +58,7 @@ fixture_new(const char *rules)
 	assert_int_equal(http_server_new(&f->loop, &config,
 	    &f->server, &diag), OK);
 	yaml = arena_printf(f->arena, "- url: http://127.0.0.1:%u/metrics\n"
-	    "  interval_s: 2s\n  bytes_max: 4096\n  rules:\n%s",
+	    "  interval: 2s\n  bytes_max: 4096\n  rules:\n%s",
 	    http_server_port(f->server), rules);
 	if (scrapes_open(&f->loop, f->arena,
 	    fixture_yaml(f->arena, yaml), false, &f->recorder.owner,
@@ -271,7 +271,7 @@ gauge_can_be_the_rate_of_a_counter(void **state)
 
 static const char *const timing =
     "  - {match: d, target: '${job}', signal: calls, unit: s,"
-    " slow_ms: 500}\n"
+    " slow_call_duration: 500ms}\n"
     "  - {match: d_count, target: n, signal: requests}\n";
 
 #define HISTOGRAM(a, b, c) \
@@ -375,8 +375,8 @@ invalid_config_error_names_the_field(void **state)
 		{ "- {url: 'file:///etc/passwd', rules: [{match: m, target: t, "
 		    "signal: cpu}]}", "cannot scrape" },
 		{ "- {url: 'http://localhost/', rules: []}", "scrape[0]: rules" },
-		{ "- {url: 'http://localhost/', interval_s: 61, rules: []}",
-		    "\"interval_s\"" },
+		{ "- {url: 'http://localhost/', interval: 61s, rules: []}",
+		    "interval: 61s is not between" },
 		{ "- {rules: []}", "\"url\" is missing" },
 	};
 	struct arena *arena = arena_new();

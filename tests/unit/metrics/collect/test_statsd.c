@@ -7,7 +7,7 @@
 static const char rules_yaml[] =
     "- {match: '*.ok', target: '$1', signal: requests}\n"
     "- {match: '*.err', target: '$1', signal: errors}\n"
-    "- {match: '*.time', target: '$1', signal: calls, slow_ms: 100}\n"
+    "- {match: '*.time', target: '$1', signal: calls, slow_call_duration: 100ms}\n"
     "- {match: '*.only', target: '$1', signal: latency, unit: s}\n"
     "- {match: '*.only', target: '$1', signal: health}\n"
     "- {match: '*.cpu', target: '$1', signal: cpu, scale: 0.01}\n"

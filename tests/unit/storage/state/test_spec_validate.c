@@ -75,7 +75,7 @@ invalid_target_error_names_field(void **state)
 	    "mode: expected \"enforce\" or \"observe\"");
 	expect_target_error(f,
 	    "{\"min\":1,\"max\":3,\"actuator\":{\"agnt\":\"a\"}}",
-	    "actuator: unknown field \"agnt\"");
+	    "actuator: unknown field \"agnt\"; did you mean \"agent\"?");
 	expect_target_error(f, "{\"min\":1,\"max\":3,\"actuator\":{}}",
 	    "actuator: specify either agent or labels");
 	expect_target_error(f, "{\"min\":1,\"max\":3,\"actuator\":{\"agent\":"
@@ -142,8 +142,8 @@ invalid_metrics_or_slo_error_names_field(void **state)
 		    "metrics[0]: per_replica has no value" },
 		{ METRICS("{\"name\":\"a\",\"per_replica\":0}"),
 		    "metrics[0]: per_replica: expected a number above 0" },
-		{ METRICS("{\"name\":\"a\",\"target\":1}"),
-		    "metrics[0]: unknown field \"target\"" },
+		{ METRICS("{\"name\":\"a\",\"valeu\":1}"),
+		    "metrics[0]: unknown field \"valeu\"; did you mean \"value\"?" },
 		{ SPEC("\"queries\":{\"depth\":\"y\"},\"metrics\":[" DEPTH "]"),
 		    "metrics[0]: depth already has a query under \"queries\"" },
 		{ SPEC("\"service\":\"s\",\"metrics\":[{\"name\":\"request_rate\","
