@@ -177,9 +177,10 @@ rbac_require_any_role(const struct replica *replica,
 static const char *
 describe_scope(struct arena *arena, struct str region, struct str space)
 {
-	const char *text = region.len == 0 ? "any region" : str_eq_c(region, "*") ?
-	    "all regions" : arena_printf(arena, "region " STR_FMT, STR_ARG(region));
+	const char *text = region.len == 0 ? "any region" : "all regions";
 
+	if (region.len != 0 && !str_eq_c(region, "*"))
+		text = arena_printf(arena, "region " STR_FMT, STR_ARG(region));
 	return space.len == 0 || str_eq_c(space, "*") ? text :
 	    arena_printf(arena, "%s, namespace " STR_FMT, text, STR_ARG(space));
 }
