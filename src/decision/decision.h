@@ -239,6 +239,7 @@ struct decision_evidence {
 	const char *missing_metrics;
 	unsigned n_missing_metrics;
 	unsigned n_query_errors; /* Those among them whose Prometheus query fails. */
+	bool lacks_query_result; /* One of them comes from a Prometheus query. */
 	const char *query_error; /* "METRIC: ERROR" of the first failing query, or NULL. */
 	bool has_unmeasured_pods; /* cpu_avg counts new pods as idle. */
 	bool cpu_corrected; /* cpu_avg was converted to the current size. */

@@ -69,6 +69,7 @@ set_metrics(struct tick_facts *facts, const struct pipeline_result *result)
 	facts->warm = evidence->warm;
 	facts->has_metrics = metrics.tag == VALUE_OBJECT && metrics.len != 0;
 	facts->has_source_error = result->has_source_error;
+	facts->lacks_query_result = evidence->lacks_query_result;
 	facts->had_all_metrics |= facts->has_metrics && evidence->missing_metrics == NULL;
 	facts->error_rate = get_metric(metrics, "error_rate", 0);
 	facts->p99_ms = get_metric(metrics, "p99_latency_ms", 0);

@@ -26,6 +26,7 @@ struct tick_facts { /* all zeros is empty */
 	double p99_ms; /* 0 if unknown */
 	bool warm; /* the metric windows are full */
 	bool has_metrics, has_source_error;
+	bool lacks_query_result; /* a missing or stale metric comes from a query */
 	bool had_all_metrics; /* at some tick of this leader */
 	bool stuck, budget_unmet, limit_unknown, overloaded;
 

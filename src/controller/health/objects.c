@@ -107,8 +107,7 @@ check_metrics(const struct object_check *s)
 	if (facts->overloaded) {
 		lost.remedy = "The overload probably stalls the scrapes. If the metrics do not "
 		    "return with more replicas, check their source.";
-	} else if (texts[FACT_MISSING_METRICS] != NULL &&
-	    strstr(lost.cause, " from promql ") != NULL) {
+	} else if (texts[FACT_MISSING_METRICS] != NULL && facts->lacks_query_result) {
 		lost.remedy = "Start the exporter, or correct the query. "
 		    "regent doctor asks Prometheus which of them is at fault.";
 		lost.command = arena_printf(s->arena, "regent doctor --region " STR_FMT,

@@ -99,6 +99,7 @@ add_status(struct survey *s, struct str name, struct status status, bool expecte
 	if (status.error.len != 0)
 		buf_printf(&s->unusable, " (" STR_FMT ")", STR_ARG(status.error));
 	s->d->in.evidence.n_missing_metrics++;
+	s->d->in.evidence.lacks_query_result |= status.sources == 1u << METRIC_SOURCE_PROMQL;
 }
 
 static bool

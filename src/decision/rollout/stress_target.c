@@ -21,9 +21,47 @@ enum {
 	PEAK = 4, /* Multiple of the live load. */
 	PEAK_MAX = 64, /* For a target with so much headroom that PEAK changes nothing. */
 	QUEUE_WAIT_MS = 5000, /* The latency that a full queue adds. */
+	/* To save evaluations, the interval between ticks grows to a third of the time without a
+	 * change, which bounds the relative error of a reaction time. */
+	STEADY_DIVISOR = 3,
+	INTERVAL_SLOTS_MAX = 3 * MINUTE,
+	MILLI = 1000, /* Samples count in thousandths, as Kubernetes does. */
 };
-#define TROUGH 0.25
-#define NOMINAL_UTILIZATION 0.6
+#define SAMPLE_SUM_MAX 1e18 /* It fits into an int64_t. */
+#define CEIL_SLACK 1e-6 /* Keeps a rounding error from adding a replica. */
+
+/* The model's service. Utilizations are fractions of the capacity. */
+#define TROUGH 0.25 /* As far below the live load as PEAK is above it. */
+#define NOMINAL_UTILIZATION 0.6 /* Without a measurement: a usual goal for CPU. */
+#define NOMINAL_MEMORY 0.3 /* Without a measurement: too low to cause a scale-out. */
+/* M/M/1 latency has no bound at 1, so from here on a backlog builds up instead. A measured CPU
+ * utilization this high no longer shows the load. */
+#define KNEE 0.9
+#define QUEUE_FULL_RANGE 0.5 /* The queue is full this far above KNEE. */
+#define BACKLOG_GAIN 10 /* 1 / (1 - KNEE), so that a backlog is nominal at full utilization. */
+/* Calls begin to be slow before KNEE, and all are slow slightly above full utilization. */
+#define SLOW_FROM 0.8
+#define SLOW_RANGE 0.3
+#define DEPENDENCY_SLOW_SHARE 0.5 /* Of all calls, while a dependency is slow. */
+#define HEALTHY_ERRORS_MAX 0.002 /* Low enough that a policy does not react to it. */
+#define INCIDENT_ERRORS 0.05 /* Above this rate, the live latency is not the normal one. */
+
+/* What counts as harm, as multiples of the reference in docs/reference/rollout-analysis.md. The
+ * margins let a small change of a threshold pass; `contrib/bench rollouts` measures that. */
+#define TOO_FEW_SHARE 0.75
+#define TOO_FEW_SHARE_IF_SMALLER 0.6 /* The live comparison already judges a smaller size. */
+#define TOO_MANY_FACTOR 1.6 /* Adding replicas only costs money, so the margin is wider. */
+#define TOO_MANY_FACTOR_IN_OUTAGE 3 /* A policy may scale out on a dependency's latency. */
+#define NO_SCALE_IN_FACTOR 1.5
+/* The gap between these keeps two versions that are almost saturated from differing. */
+#define SATURATED_ABOVE 0.98
+#define UNSATURATED_BELOW 0.95
+enum {
+	GAP_REPLICAS = 2, /* Rounding alone causes a difference of one. */
+	HARM_MINUTES = 3, /* Time for a slower version to catch up. */
+	NO_SCALE_IN_MINUTES = 20, /* Half of the trough, because scale-in is meant to be slow. */
+	COLLAPSE_FACTOR = 2, /* A size that shrinks by more than this in one slot collapses. */
+};
 
 enum harm { TOO_FEW, SATURATED, TOO_MANY, NO_SCALE_IN, HARMS };
 
@@ -167,7 +205,7 @@ add_spec_metrics(struct model *m, struct value live, bool idle)
 		name = metric_entry_name(arena, &entry);
 		now = idle ? 0 : stress_number(live, arena_strndup(arena, name.p, name.len), 0);
 		/* CPU saturates, unless the spec expects more than the pods request. */
-		if (goal == 0 || (str_eq_c(name, "cpu_avg") && now > 0 && goal < 0.9) ||
+		if (goal == 0 || (str_eq_c(name, "cpu_avg") && now > 0 && goal < KNEE) ||
 		    (str_eq_c(name, "p99_latency_ms") && now > 0))
 			continue;
 		set_metric(m, name, value_defined(entry.per_replica) ? LOAD : PER_REPLICA,
@@ -183,12 +221,12 @@ add_builtin_metrics(struct model *m, struct value live, bool idle)
 
 	m->rate = idle ? (double)STRESS_NOMINAL_RATE * m->replicas :
 	    stress_number(live, PIPELINE_RATE, 0);
-	m->has_cpu = !idle && cpu > 0 && cpu < 0.9;
-	m->utilization = cpu > 0 ? MIN(cpu, 0.9) : NOMINAL_UTILIZATION;
+	m->has_cpu = !idle && cpu > 0 && cpu < KNEE;
+	m->utilization = cpu > 0 ? MIN(cpu, KNEE) : NOMINAL_UTILIZATION;
 	/* The scenarios start from a healthy service, also during an incident. */
-	m->errors = MIN(errors, 0.002);
-	m->latency_ms = stress_number(errors > 0.05 ? VALUE_UNDEF : live, "p99_latency_ms",
-	    STRESS_NOMINAL_LATENCY_MS);
+	m->errors = MIN(errors, HEALTHY_ERRORS_MAX);
+	m->latency_ms = stress_number(errors > INCIDENT_ERRORS ? VALUE_UNDEF : live,
+	    "p99_latency_ms", STRESS_NOMINAL_LATENCY_MS);
 
 	const struct {
 		const char *name;
@@ -197,7 +235,7 @@ add_builtin_metrics(struct model *m, struct value live, bool idle)
 	} builtins[] = {
 		{ "cpu_avg", CPU, cpu / m->utilization },
 		{ "error_rate", ERRORS, 1 },
-		{ "memory_avg", CONSTANT, stress_number(live, "memory_avg", 0.3) },
+		{ "memory_avg", CONSTANT, stress_number(live, "memory_avg", NOMINAL_MEMORY) },
 		{ "p99_latency_ms", LATENCY, 1 },
 		{ "rejected_rate", CONSTANT, 0 },
 		{ PIPELINE_RATE, LOAD, m->rate },
@@ -278,17 +316,17 @@ compute_signals(const struct model *m, double load, double severity, uint32_t re
 {
 	double per_replica = load * severity * m->replicas / MAX(replicas, 1);
 	double busy = m->utilization * per_replica;
-	double queued = MIN(MAX(busy - 0.8, 0) / 0.3, 1);
+	double queued = MIN(MAX(busy - SLOW_FROM, 0) / SLOW_RANGE, 1);
 
 	ret[CONSTANT] = 1;
 	ret[LOAD] = load * severity;
 	ret[PER_REPLICA] = per_replica;
 	ret[CPU] = MIN(busy, 1);
-	ret[LATENCY] = severity * (m->latency_ms * (1 - m->utilization) / (1 - MIN(busy, 0.9)) +
-	    MIN(MAX(busy - 0.9, 0) * 2, 1) * QUEUE_WAIT_MS);
+	ret[LATENCY] = severity * (m->latency_ms * (1 - m->utilization) / (1 - MIN(busy, KNEE)) +
+	    MIN(MAX(busy - KNEE, 0) / QUEUE_FULL_RANGE, 1) * QUEUE_WAIT_MS);
 	ret[ERRORS] = MAX(m->errors * severity, 1 - 1 / MAX(busy, 1));
 	ret[SLOW] = queued * queued;
-	ret[BACKLOG] = MAX(busy - 0.9, 0) * 10;
+	ret[BACKLOG] = MAX(busy - KNEE, 0) * BACKLOG_GAIN;
 }
 
 /* Passing the metrics to the pipeline */
@@ -351,7 +389,7 @@ report_slot(const struct model *m, struct run *run, int64_t end_s, const double 
 static struct value
 count_value(double replicas)
 {
-	return value_int((int64_t)ceil(MIN(replicas, SCALE_REPLICAS_MAX) - 1e-6));
+	return value_int((int64_t)ceil(MIN(replicas, SCALE_REPLICAS_MAX) - CEIL_SLACK));
 }
 
 static struct value
@@ -388,10 +426,10 @@ set_circuits(const struct model *m, bool first_is_open)
 static struct value
 sample_value(struct arena *arena, const struct metric_model *metric, double value, uint32_t pods)
 {
-	double sum = MIN(value * 1000 * (metric->is_mean ? pods : 1), 1e18);
+	double sum = MIN(value * MILLI * (metric->is_mean ? pods : 1), SAMPLE_SUM_MAX);
 
 	return OBJECT(arena, { "pods", value_int(pods) },
-	    { "requests", value_int((int64_t)pods * 1000) }, { "source", value_int(metric->from) },
+	    { "requests", value_int((int64_t)pods * MILLI) }, { "source", value_int(metric->from) },
 	    { "sum", value_int(llround(sum)) });
 }
 
@@ -462,7 +500,7 @@ next_interval(const char *guard, int steady_slots)
 {
 	if (strcmp(guard, "rates") == 0)
 		return 1;
-	return MIN(1 + steady_slots / 3, 3 * MINUTE);
+	return MIN(1 + steady_slots / STEADY_DIVISOR, INTERVAL_SLOTS_MAX);
 }
 
 static void
@@ -479,7 +517,7 @@ run_scenario(struct model *m, struct run *run)
 		compute_signals(m, load_at(m, scenario, slot), run->severity, before, now);
 		if (slot > 0 && scenario->errors > 0) {
 			now[ERRORS] = MAX(now[ERRORS], scenario->errors * run->severity);
-			now[SLOW] = MAX(now[SLOW], 0.5 * run->severity);
+			now[SLOW] = MAX(now[SLOW], DEPENDENCY_SLOW_SHARE * run->severity);
 			now[LATENCY] += scenario->latency_ms * run->severity;
 		}
 		if (slot == 0)
@@ -527,22 +565,24 @@ is_worse_at(const struct model *m, enum harm harm, const struct run *active,
 	if (harm == SATURATED)
 		return m->has_cpu && load > 1 &&
 		    candidate->first_proposal >= active->first_proposal &&
-		    utilization_at(m, candidate, slot) > 0.98 &&
-		    utilization_at(m, active, slot) < 0.95;
+		    utilization_at(m, candidate, slot) > SATURATED_ABOVE &&
+		    utilization_at(m, active, slot) < UNSATURATED_BELOW;
 	/* Not growing at all is worse even if the bounds leave little room. */
 	if (harm == TOO_FEW && load > 1)
 		return n < least * low || (n <= MIN(m->replicas, candidate->first_proposal) &&
-		    low >= MAX(m->replicas, active->first_proposal) + 2);
+		    low >= MAX(m->replicas, active->first_proposal) + GAP_REPLICAS);
 	if (harm == TOO_FEW)
-		return n < least * low && low - n >= 2;
+		return n < least * low && low - n >= GAP_REPLICAS;
 	if (harm == TOO_MANY)
-		return load >= 1 && n > (scenario->has_peak ? 1.6 : 3) * high && n - high > 2;
+		return load >= 1 && n - high > GAP_REPLICAS &&
+		    n > (scenario->has_peak ? TOO_MANY_FACTOR : TOO_MANY_FACTOR_IN_OUTAGE) * high;
 	if (load >= 1)
 		return false;
 	/* An active version that scales in slowly is still better than one that never does. */
-	if (n >= candidate->replicas[peak_end] && reference + 2 <= active->replicas[peak_end])
-		return n >= m->replicas && n >= (reference + 2) * candidate->severity;
-	return n > 1.5 * high && n - high > MAX(m->replicas / 2.0, 2);
+	if (n >= candidate->replicas[peak_end] &&
+	    reference + GAP_REPLICAS <= active->replicas[peak_end])
+		return n >= m->replicas && n >= (reference + GAP_REPLICAS) * candidate->severity;
+	return n > NO_SCALE_IN_FACTOR * high && n - high > MAX(m->replicas / 2.0, GAP_REPLICAS);
 }
 
 /* Returns the slot by which the candidate has been worse for too long, or -1. A collapse
@@ -551,11 +591,11 @@ static int
 find_harm(const struct model *m, enum harm harm, const struct run *active,
     const struct run *candidate, double least)
 {
-	int left = (harm == NO_SCALE_IN ? 20 : 3) * MINUTE;
+	int left = (harm == NO_SCALE_IN ? NO_SCALE_IN_MINUTES : HARM_MINUTES) * MINUTE;
 
 	for (int slot = 1; slot < count_slots(active->scenario); slot++) {
 		bool collapses = harm == TOO_FEW && load_at(m, active->scenario, slot) > 1 &&
-		    2 * candidate->replicas[slot] < candidate->replicas[slot - 1];
+		    COLLAPSE_FACTOR * candidate->replicas[slot] < candidate->replicas[slot - 1];
 
 		if (is_worse_at(m, harm, active, candidate, slot, least) &&
 		    (collapses || left-- == 0))
@@ -630,7 +670,8 @@ compare_with(struct model *m, const struct run *active)
 	/* A difference that shows today is left to the live comparison and the canary. */
 	if (!active->responds && !candidate.responds && active->scenario != &other_hours)
 		return;
-	least = candidate.first_proposal < active->first_proposal ? 0.6 : 0.75;
+	least = candidate.first_proposal < active->first_proposal ? TOO_FEW_SHARE_IF_SMALLER :
+	    TOO_FEW_SHARE;
 	for (enum harm harm = 0; harm < HARMS && stress_is_running(m->stress); harm++) {
 		int slot = find_harm(m, harm, active, &candidate, least);
 		struct run favored = candidate, reference = *active;

@@ -316,8 +316,12 @@ hidden_overload_is_a_problem_and_explains_lost_metrics(void **state)
 	assert_string_equal(after(1), "target_overloaded");
 	target.evidence.n_missing_metrics = 1;
 	target.evidence.missing_metrics = "request_rate from promql is missing";
+	target.evidence.lacks_query_result = true;
 	assert_string_equal(after(1), "target_overloaded metrics_lost");
 	assert_false(report_has("Start the exporter"));
+	target.input = json(m.f, "{\"metrics\":{\"request_rate\":10}}");
+	assert_non_null(strstr(after(1), "metrics_lost"));
+	assert_true(report_has("Start the exporter"));
 }
 
 static void
