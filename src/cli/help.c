@@ -6,7 +6,7 @@
 
 #include "cli/core/command.h"
 #include "cli/manual/topics.h"
-#include "decision/decision.h"
+#include "decision/pipeline/pipeline.h"
 
 enum { HELP_COLUMN = 34 /* column at which option descriptions start */ };
 

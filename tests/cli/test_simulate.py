@@ -93,11 +93,11 @@ def test_target_flag_selects_the_bundle_settings(folder):
     (folder / "grows" / "scaling.rego").write_text(
         'package scaling\ndesired_replicas := 9 if input.deployment == "checkout"\n')
     (folder / "grows" / "data.json").write_text(json.dumps({"regent": {
-        "targets": {"us/shop/deployment/checkout": {"schedule": [{"min": 11}]}},
+        "targets": {"us/shop/deployment/checkout": {"scale_up": {"replicas": 1, "period": "30m"}}},
         "circuits": {"shop/circuit/checkout": {"open_duration": "77s", "strategy": "threshold"}}}}))
     decisions = results(folder, "--only", "crowd", "--target",
                         "us/shop/deployment/checkout")["crowd"][0]["decisions"]
-    assert max(d["after"] for d in decisions if d["object"] == "target") == 11
+    assert max(d["after"] for d in decisions if d["object"] == "target") == 5
     assert any(re.search(r"open for [678]\d(\.\d)? s", d["reason"]) for d in decisions), decisions
     assert not any(d["object"] == "target"
                    for d in results(folder, "--only", "crowd")["crowd"][0]["decisions"])

@@ -120,8 +120,8 @@ def test_search_shows_the_best_section_first(query, topic):
 
 
 def test_search_shows_only_the_matching_rows_of_a_long_table():
-    text = help_text("probe_timeout")
-    assert "probe_timeout (duration" in text and "jitter_percent" not in text
+    text = help_text("max_observation_age")
+    assert "max_observation_age (duration" in text and "scale_up.tolerance" not in text
 
 
 def test_search_without_a_match_is_a_usage_error():

@@ -6,7 +6,7 @@
 #include "cli/manual/topics.h"
 #include "api/row/call_settings.h"
 #include "api/row/metric_entry.h"
-#include "decision/decision.h"
+#include "decision/pipeline/pipeline.h"
 #include "value/duration.h"
 
 /* The pattern must match NAME_ID in base/name_kinds.def. */

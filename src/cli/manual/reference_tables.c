@@ -3,7 +3,7 @@
 #include "cli/manual/topics.h"
 #include "api/row/row.h"
 #include "base/limit_events.h"
-#include "decision/decision.h"
+#include "decision/pipeline/pipeline.h"
 #include "metrics/collect/config_keys.h"
 #include "value/duration.h"
 #include "api/wire/wire.h"

@@ -19,7 +19,7 @@ evaluate(struct fixture *w, const char *policy, const char *expr, bool host)
 	struct rego_eval eval = { .data = fixture_json(w,
 	    "{\"limits\": {\"high\": 10}, \"regent\": {\"targets\": {\"*\": "
 	    "{\"scale_down\": {\"stabilization\": \"20s\"}, \"cooldown\": 0},"
-	    " \"eu/a/b/c\": {\"max\": 5}}}}") };
+	    " \"eu/a/b/c\": {\"scale_up\": {\"select\": \"disabled\"}}}}}") };
 	struct pipeline_tester *tester = NULL;
 	struct rego_policy *rego = NULL;
 	struct rego_query *query = NULL;
@@ -66,7 +66,7 @@ static const struct {
 	{ DESIRED("{\"desired\": 3, \"max\": 4}", "[20, 20, 20]"), "[4,4,4]" },
 	/* Settings come from the bundle by key, and from the spec. */
 	{ DESIRED("{\"desired\": 4, \"key\": \"eu/a/b/c\"}", "[20, 20]"),
-	    "[5,5]" },
+	    "[4,4]" },
 	{ DESIRED("{\"desired\": 4, \"settings\": {\"scale_down\": {\"stabilization\": 0}}}",
 	    "[5, 5]"), "[3,2]" },
 	/* An undefined result, and no observed replicas. */

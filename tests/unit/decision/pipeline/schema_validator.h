@@ -93,13 +93,19 @@ schema_keyword(struct value schema, const char *keyword, struct value is,
 {
 	static const char *const silent[] = { "$schema", "title", "description",
 		"default", "properties", "required", "additionalProperties",
-		"propertyNames", "format", "pattern", "anyOf" };
+		"propertyNames", "format", "anyOf" };
 
 	for (size_t i = 0; i < ARRAY_LEN(silent); i++)
 		if (strcmp(keyword, silent[i]) == 0)
 			return true;
-	if (strcmp(keyword, "type") == 0)
-		return schema_is_type(v, value_str(is));
+	if (strcmp(keyword, "type") == 0) {
+		for (uint32_t i = 0; is.tag == VALUE_ARRAY && i < is.len; i++)
+			if (schema_is_type(v, value_str(is.items[i])))
+				return true;
+		return is.tag == VALUE_STRING && schema_is_type(v, value_str(is));
+	}
+	if (strcmp(keyword, "pattern") == 0)
+		return v.tag != VALUE_STRING || schema_has(is, v, true);
 	if (strcmp(keyword, "enum") == 0) {
 		for (uint32_t i = 0; i < is.len; i++)
 			if (value_eq(is.items[i], v))
