@@ -324,10 +324,10 @@ weaker_protection_of_a_dependency_needs_a_review(void **state)
 	UNUSED(state);
 	CHECK(&setup, { "overload", .data = CIRCUITS("\"strategy\": \"threshold\""), .held = true },
 	    { "probes", .data = CIRCUITS("\"probes\": 100"), .held = true },
-	    { "call settings", "2000", "20000", .held = true },
-	    { "call settings", "settings", "unused", .held = true }, { "", "2000", .to = "6000" },
-	    { "call settings", "2000}", "2000, \"retries\": 1}", .held = true },
-	    { "call settings", "2000}", "2000} if input.circuit.state == \"closed\"\nelse := {}",
+	    { "call settings", "2s", "20s", .held = true },
+	    { "call settings", "settings", "unused", .held = true }, { "", "2s", .to = "6s" },
+	    { "call settings", "2s\"}", "2s\", \"retries\": 1}", .held = true },
+	    { "call settings", "2s\"}", "2s\"} if input.circuit.state == \"closed\"\nelse := {}",
 		.held = true },
 	    { "per-request rules", "settings", "allow if input.request.vip\nsettings",
 		.held = true });
