@@ -226,7 +226,7 @@ dist_agent_schema_DATA = \
 	src/agent/ingest/schema/signals.json
 
 # Embeds the manual and the schemas in the program, as C string literals.
-src/cli/texts.c: $(manual_files) $(cli_templates) $(dist_pipeline_schema_DATA) \
+src/cli/texts.c: $(manual_files) $(cli_templates) $(dist_policy_schema_DATA) \
 		$(dist_agent_schema_DATA) src/cli/kubernetes/crd_parts.yaml src/cli/module.mk
 	$(AM_V_GEN)$(MKDIR_P) src/cli && { \
 	    echo '#include "cli/manual/topics.h"'; \
@@ -241,7 +241,7 @@ src/cli/texts.c: $(manual_files) $(cli_templates) $(dist_pipeline_schema_DATA) \
 man1_MANS = regent.1
 man7_MANS = $(topic_names:%=regent-%.7)
 nodist_doc_DATA = manual.html
-nodist_pipeline_schema_DATA = target.json circuit.json settings.json
+nodist_policy_schema_DATA = target.json circuit.json settings.json
 bashcompletiondir = $(datadir)/bash-completion/completions
 zshcompletiondir = $(datadir)/zsh/site-functions
 fishcompletiondir = $(datadir)/fish/vendor_completions.d
@@ -249,7 +249,7 @@ nodist_bashcompletion_DATA = completion/regent
 nodist_zshcompletion_DATA = completion/_regent
 nodist_fishcompletion_DATA = completion/regent.fish
 CLEANFILES += regent.1 $(man7_MANS) $(nodist_doc_DATA) \
-	$(nodist_pipeline_schema_DATA) src/cli/texts.c \
+	$(nodist_policy_schema_DATA) src/cli/texts.c \
 	$(nodist_bashcompletion_DATA) \
 	$(nodist_zshcompletion_DATA) $(nodist_fishcompletion_DATA)
 

@@ -501,6 +501,13 @@ enum {
 /* Returns the state that callers experience, given the mode. A circuit in
  * observe mode is always closed for callers. */
 enum row_state breaker_effective(enum breaker_mode mode, enum row_state state);
+/* Returns the circuit's mode. A stop takes precedence over an override, and that over
+ * observe mode. */
+enum breaker_mode circuit_mode(const struct row_circuit *row);
+/* Returns the worst computed state of the circuit and its zones. */
+enum row_state circuit_worst_state(const struct row_circuit *row);
+/* Returns the state that agents enforce; for a per-zone circuit, the worst one. */
+enum row_state circuit_effective_state(const struct row_circuit *row);
 
 /* The replicated state of one circuit. */
 struct breaker {

@@ -9,6 +9,7 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/backtest/internal.h \
 	src/decision/backtest/pipeline_builtin.c \
 	src/decision/backtest/verdict.c \
+	src/decision/breaker/effective_state.c \
 	src/decision/breaker/half_open.c \
 	src/decision/breaker/outage.c \
 	src/decision/breaker/probe_assignment.c \
@@ -36,40 +37,48 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/forecast/load_model.c \
 	src/decision/internal.h \
 	src/decision/memory/state_codec.c \
-	src/decision/pipeline/anomaly.c \
-	src/decision/pipeline/call_settings_check.c \
-	src/decision/pipeline/circuit.c \
-	src/decision/pipeline/circuit_explain.c \
-	src/decision/pipeline/circuit_incident.c \
-	src/decision/pipeline/circuit_window.c \
-	src/decision/pipeline/default_policy.c \
-	src/decision/pipeline/forecast_input.c \
-	src/decision/pipeline/group_budget.c \
-	src/decision/pipeline/group_budget.h \
-	src/decision/pipeline/hpa_emulation.c \
-	src/decision/pipeline/input.c \
-	src/decision/pipeline/internal.h \
-	src/decision/pipeline/local_breaker.c \
-	src/decision/pipeline/observe_sample.c \
-	src/decision/pipeline/outlier.c \
+	src/decision/circuit/circuit.c \
+	src/decision/circuit/circuit.h \
+	src/decision/circuit/circuit_explain.c \
+	src/decision/circuit/circuit_incident.c \
+	src/decision/circuit/circuit_window.c \
+	src/decision/circuit/internal.h \
+	src/decision/circuit/local_breaker.c \
+	src/decision/circuit/outlier.c \
+	src/decision/circuit/preview.c \
+	src/decision/pipeline/metric_subscriptions.c \
 	src/decision/pipeline/pipeline.h \
-	src/decision/pipeline/policy.c \
-	src/decision/pipeline/policy_result.c \
 	src/decision/pipeline/record_replay.c \
-	src/decision/pipeline/rollout_rules.c \
-	src/decision/pipeline/scale_in_freeze.c \
-	src/decision/pipeline/samples.c \
 	src/decision/pipeline/series.c \
 	src/decision/pipeline/series.h \
 	src/decision/pipeline/series_circuit.c \
-	src/decision/pipeline/shadow.c \
-	src/decision/pipeline/signals.c \
-	src/decision/pipeline/metric_delay.c \
-	src/decision/pipeline/metric_status.c \
-	src/decision/pipeline/metric_subscriptions.c \
-	src/decision/pipeline/target.c \
-	src/decision/pipeline/target_size.c \
-	src/decision/pipeline/tick.c \
+	src/decision/policy/call_settings_check.c \
+	src/decision/policy/default_policy.c \
+	src/decision/policy/input.c \
+	src/decision/policy/internal.h \
+	src/decision/policy/policy.c \
+	src/decision/policy/policy.h \
+	src/decision/policy/policy_result.c \
+	src/decision/policy/rollout_rules.c \
+	src/decision/policy/setting_diff.c \
+	src/decision/policy/tick.c \
+	src/decision/policy/tick.h \
+	src/decision/target/anomaly.c \
+	src/decision/target/forecast_input.c \
+	src/decision/target/group_budget.c \
+	src/decision/target/group_budget.h \
+	src/decision/target/hpa_emulation.c \
+	src/decision/target/internal.h \
+	src/decision/target/metric_delay.c \
+	src/decision/target/metric_status.c \
+	src/decision/target/observe_sample.c \
+	src/decision/target/samples.c \
+	src/decision/target/scale_in_freeze.c \
+	src/decision/target/shadow.c \
+	src/decision/target/signals.c \
+	src/decision/target/target.c \
+	src/decision/target/target.h \
+	src/decision/target/target_size.c \
 	src/decision/report/comparison.c \
 	src/decision/report/report.h \
 	src/decision/report/rollup.c \
@@ -133,9 +142,9 @@ src_decision_libdecision_la_SOURCES = \
 	src/decision/sim/worker_model.c \
 	src/decision/sim/worker_run.c
 
-pipeline_schemadir = $(pkgdatadir)/schema
-dist_pipeline_schema_DATA = \
-	src/decision/pipeline/schema/circuit-answer.json \
-	src/decision/pipeline/schema/circuit-input.json \
-	src/decision/pipeline/schema/scaling-answer.json \
-	src/decision/pipeline/schema/scaling-input.json
+policy_schemadir = $(pkgdatadir)/schema
+dist_policy_schema_DATA = \
+	src/decision/policy/schema/circuit-answer.json \
+	src/decision/policy/schema/circuit-input.json \
+	src/decision/policy/schema/scaling-answer.json \
+	src/decision/policy/schema/scaling-input.json

@@ -47,8 +47,8 @@ FOLDER_ORDER = {
     "opa": "bundle decision_log server envoy",
     "metrics": "window collect promql",
     "kubernetes": "client resources",
-    "decision": "settings scaling breaker memory forecast pipeline driver rollout report "
-                "backtest sim",
+    "decision": "settings scaling breaker memory forecast policy circuit target pipeline "
+                "driver rollout report backtest sim",
     "storage": "kv raft state history",
     "libregent": "circuit .",
     "controller": "config runtime replica rpc windows agents bundles rollout "
@@ -84,7 +84,7 @@ PUBLIC_HEADERS = {
     "decision": ["decision/pipeline/pipeline.h", "decision/backtest/backtest.h",
                  "decision/rollout/difference.h", "decision/rollout/analysis.h",
                  "decision/sim/sim.h", "decision/sim/scenario.def", "decision/report/report.h",
-                 "decision/scaling/guard.def", "decision/pipeline/group_budget.h",
+                 "decision/scaling/guard.def", "decision/target/group_budget.h",
                  "decision/breaker/limiter.h",
                  "decision/breaker/trip.h", "decision/rollout/outage_risk.h", "decision/rollout/stress.h"],
     "storage": ["storage/raft/node.h", "storage/raft/membership_rules.h", "storage/state/state.h",

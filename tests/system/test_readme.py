@@ -118,7 +118,7 @@ def test_printed_default_policy_is_the_librarys():
 
 
 def test_input_schema_accepts_custom_gauges(tmp_path):
-    schema = os.path.join(SOURCE, "src/decision/pipeline/schema/scaling-input.json")
+    schema = os.path.join(SOURCE, "src/decision/policy/schema/scaling-input.json")
     policy = write(str(tmp_path), "policy.rego", """\
 package scaling
 desired_replicas := ceil(input.metrics.queue_depth / 10)

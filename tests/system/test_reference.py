@@ -53,10 +53,10 @@ def shell_blocks(markdown):
     ("settings", "decision/scaling/guard.def", r"^GUARD\((\w+),"),
     ("sources", "metrics/collect/config_keys.h", r"^\tFIELD\((\w+),"),
     ("sources", "metrics/collect/signal_types.def", r'^X\(\w+, "(\w+)"'),
-    ("input", "decision/pipeline/schema/scaling-input.json", r'^ {4}"(\w+)": \{'),
-    ("input", "decision/pipeline/schema/circuit-input.json", r'^ {4}"(\w+)": \{'),
-    ("input", "decision/pipeline/schema/scaling-answer.json", r'^ {4}"(\w+)": \{'),
-    ("input", "decision/pipeline/schema/circuit-answer.json", r'^ {4}"(\w+)": \{'),
+    ("input", "decision/policy/schema/scaling-input.json", r'^ {4}"(\w+)": \{'),
+    ("input", "decision/policy/schema/circuit-input.json", r'^ {4}"(\w+)": \{'),
+    ("input", "decision/policy/schema/scaling-answer.json", r'^ {4}"(\w+)": \{'),
+    ("input", "decision/policy/schema/circuit-answer.json", r'^ {4}"(\w+)": \{'),
 ])
 def test_topic_has_every_row_of_its_generated_table(topic, table, row):
     rows, text = re.findall(row, read("src", table), re.M), help_text(topic)
@@ -78,7 +78,7 @@ def undescribed(schema, path=""):
 
 
 def test_every_schema_property_has_a_description():
-    for folder in ("decision/pipeline", "agent/ingest"):
+    for folder in ("decision/policy", "agent/ingest"):
         for name in os.listdir(os.path.join(SOURCE, "src", folder, "schema")):
             schema = json.loads(read("src", folder, "schema", name))
             assert not list(undescribed(schema)), name
@@ -193,7 +193,7 @@ def test_metrics_and_settings_named_in_the_manual_exist():
     known |= {"regent_desired_replicas", "retry_after_ms", "timeout_ms", "at_s"}
     known |= {"slow_ms", "interval_s"}  # Of the client and plugin protocols.
     for path in ("src/cli/backtest/simulate_trace.c", "src/api/row/request_histogram.c",
-                 "src/decision/pipeline/forecast_input.c"):
+                 "src/decision/target/forecast_input.c"):
         known |= set(re.findall(r'"(\w+)"', read(path)))
     for topic, path in PAGES.items():
         named = re.findall(r"`(regent_\w+|\w+_(?:s|ms|percent))`", read(path))

@@ -1,6 +1,7 @@
 /* Determines the metric windows that an object's decisions need. Every
  * controller maintains them, whether or not it is the leader. */
-#include "decision/pipeline/internal.h"
+#include "decision/pipeline/pipeline.h"
+#include "decision/policy/internal.h"
 
 static void
 watch_agents(struct arena *arena, struct value list, struct window_watch *watch)

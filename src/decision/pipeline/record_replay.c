@@ -5,7 +5,8 @@
  * every read recorded. The windows are locked, so both runs agree. */
 #include <stdlib.h>
 
-#include "decision/pipeline/internal.h"
+#include "decision/pipeline/pipeline.h"
+#include "decision/target/internal.h"
 #include "regent/version.h"
 
 /* Recording */

@@ -2,7 +2,8 @@
  * The `regent.pipeline` builtin uses it. */
 #pragma once
 
-#include "decision/pipeline/internal.h"
+#include "decision/pipeline/pipeline.h"
+#include "decision/target/internal.h"
 
 #define SERIES_BAD_KEY "%s.key: expected REGION/NAMESPACE/KIND/NAME"
 enum {

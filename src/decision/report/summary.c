@@ -3,7 +3,7 @@
 #include <math.h>
 #include <stdlib.h>
 
-#include "decision/pipeline/internal.h"
+#include "decision/policy/internal.h"
 #include "decision/report/report.h"
 
 enum { POINT_SUMS = ROLLUP_ASSESSED_S + 1 }; /* The fields that a time series needs. */

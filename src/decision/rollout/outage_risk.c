@@ -4,7 +4,7 @@
 #include <ctype.h>
 
 #include "api/wire/wire.h"
-#include "decision/pipeline/internal.h"
+#include "decision/policy/internal.h"
 #include "rego/syntax/parse.h"
 
 enum {

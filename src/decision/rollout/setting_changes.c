@@ -2,7 +2,7 @@
 #include "decision/rollout/setting_changes.h"
 
 #include "api/wire/wire.h"
-#include "decision/pipeline/internal.h"
+#include "decision/policy/internal.h"
 #include "value/duration.h"
 
 static void

@@ -3,7 +3,7 @@
 
 #include "api/wire/wire.h"
 #include "decision/driver/driver.h"
-#include "decision/pipeline/internal.h"
+#include "decision/policy/internal.h"
 #include "decision/rollout/stress.h"
 
 /* A scenario's level can fall between two close thresholds. A candidate that looks worse

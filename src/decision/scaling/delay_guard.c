@@ -1,5 +1,5 @@
 /* The scaling guard for metrics that may describe an earlier size of the target.
- * decision/pipeline/metric_delay.c maintains the list of those sizes. */
+ * decision/target/metric_delay.c maintains the list of those sizes. */
 #include <stdlib.h>
 
 #include "decision/internal.h"

@@ -1,6 +1,6 @@
 /* Regent as the simulator's autoscaler: the pipeline with the production guards.
  * It observes calls when they end. */
-#include "decision/pipeline/internal.h"
+#include "decision/policy/internal.h"
 #include "decision/sim/internal.h"
 
 double

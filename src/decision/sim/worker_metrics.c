@@ -3,7 +3,7 @@
 #include <math.h>
 
 #include "api/row/request_histogram.h"
-#include "decision/pipeline/internal.h"
+#include "decision/policy/internal.h"
 #include "decision/sim/internal.h"
 
 enum {

@@ -7,23 +7,23 @@ decision_tests = \
 	tests/unit/decision/breaker/test_load_shedding \
 	tests/unit/decision/driver/test_service \
 	tests/unit/decision/memory/test_state_codec \
-	tests/unit/decision/pipeline/test_anomaly \
-	tests/unit/decision/pipeline/test_circuit \
-	tests/unit/decision/pipeline/test_circuit_incident \
-	tests/unit/decision/pipeline/test_group_budget \
+	tests/unit/decision/target/test_anomaly \
+	tests/unit/decision/circuit/test_circuit \
+	tests/unit/decision/circuit/test_circuit_incident \
+	tests/unit/decision/target/test_group_budget \
 	tests/unit/decision/pipeline/test_events \
-	tests/unit/decision/pipeline/test_guards \
+	tests/unit/decision/target/test_guards \
 	tests/unit/decision/pipeline/test_bad_inputs \
 	tests/unit/decision/pipeline/test_leader_changes \
-	tests/unit/decision/pipeline/test_outlier \
-	tests/unit/decision/pipeline/test_policy \
-	tests/unit/decision/pipeline/test_rollout_rules \
-	tests/unit/decision/pipeline/test_schema \
-	tests/unit/decision/pipeline/test_metric_status \
+	tests/unit/decision/circuit/test_outlier \
+	tests/unit/decision/policy/test_policy \
+	tests/unit/decision/policy/test_rollout_rules \
+	tests/unit/decision/policy/test_schema \
+	tests/unit/decision/target/test_metric_status \
 	tests/unit/decision/pipeline/test_metric_subscriptions \
-	tests/unit/decision/pipeline/test_target \
-	tests/unit/decision/pipeline/test_target_size \
-	tests/unit/decision/pipeline/test_zone \
+	tests/unit/decision/target/test_target \
+	tests/unit/decision/target/test_target_size \
+	tests/unit/decision/circuit/test_zone \
 	tests/unit/decision/forecast/test_forecaster \
 	tests/unit/decision/scaling/test_hourly_baseline \
 	tests/unit/decision/rollout/test_comparison \
@@ -51,9 +51,9 @@ TESTS += $(decision_tests)
 EXTRA_DIST += \
 	tests/unit/decision/scaling/fixture.h \
 	tests/unit/decision/breaker/fixture.h \
-	tests/unit/decision/pipeline/circuit_fixture.h \
+	tests/unit/decision/circuit/circuit_fixture.h \
 	tests/unit/decision/pipeline/fixture.h \
-	tests/unit/decision/pipeline/schema_validator.h \
+	tests/unit/decision/policy/schema_validator.h \
 	tests/unit/decision/sim/fixture.h
 
 tests_unit_decision_backtest_test_change_log_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
@@ -66,23 +66,23 @@ tests_unit_decision_breaker_test_limiter_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_breaker_test_load_shedding_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_driver_test_service_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_memory_test_state_codec_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
-tests_unit_decision_pipeline_test_anomaly_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
-tests_unit_decision_pipeline_test_circuit_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
-tests_unit_decision_pipeline_test_circuit_incident_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
-tests_unit_decision_pipeline_test_group_budget_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
+tests_unit_decision_target_test_anomaly_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
+tests_unit_decision_circuit_test_circuit_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
+tests_unit_decision_circuit_test_circuit_incident_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
+tests_unit_decision_target_test_group_budget_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_pipeline_test_events_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
-tests_unit_decision_pipeline_test_metric_status_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
-tests_unit_decision_pipeline_test_guards_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
+tests_unit_decision_target_test_metric_status_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
+tests_unit_decision_target_test_guards_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_pipeline_test_bad_inputs_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_pipeline_test_leader_changes_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
-tests_unit_decision_pipeline_test_outlier_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
-tests_unit_decision_pipeline_test_policy_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
-tests_unit_decision_pipeline_test_rollout_rules_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
-tests_unit_decision_pipeline_test_schema_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
+tests_unit_decision_circuit_test_outlier_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
+tests_unit_decision_policy_test_policy_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
+tests_unit_decision_policy_test_rollout_rules_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
+tests_unit_decision_policy_test_schema_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_pipeline_test_metric_subscriptions_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
-tests_unit_decision_pipeline_test_target_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
-tests_unit_decision_pipeline_test_target_size_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
-tests_unit_decision_pipeline_test_zone_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
+tests_unit_decision_target_test_target_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
+tests_unit_decision_target_test_target_size_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
+tests_unit_decision_circuit_test_zone_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_forecast_test_forecaster_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_scaling_test_hourly_baseline_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_rollout_test_comparison_LDADD = $(DECISION_LIBS) $(TEST_LIBS)

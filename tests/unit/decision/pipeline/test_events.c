@@ -1,5 +1,5 @@
 /* Tests what happens between ticks: trips, surges, and circuits that need no evaluation. */
-#include "circuit_fixture.h"
+#include "unit/decision/circuit/circuit_fixture.h"
 
 #include <math.h>
 

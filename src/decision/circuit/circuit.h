@@ -1,0 +1,79 @@
+/* Decides the state of a circuit at one tick, for the fleet or for one agent.
+ *
+ * Before a circuit opens, the policy is evaluated again for each agent's own
+ * calls. Those inputs have slow_rate but no latency percentiles. */
+#pragma once
+
+#include "decision/policy/tick.h"
+
+/* Decides one circuit, like pipeline_target(). */
+void pipeline_circuit(const struct pipeline_tick *tick, struct value row,
+    struct arena *arena, struct pipeline_result *ret);
+
+/* Returns true if the tick may skip a circuit whose last result had this `quiet_until_s`,
+ * provided that its row and its policy are unchanged. No policy is asked without calls. */
+bool pipeline_circuit_is_quiet(const struct pipeline_tick *tick, struct str key,
+    int64_t quiet_until_s);
+
+/* Returns a circuit's row for display, in `arena`. `state` is the effective
+ * state (the worst of its zones), `computed_state` the computed state, and `share` the
+ * admitted percentage while half-open. */
+struct value pipeline_circuit_for_display(struct arena *arena, struct value row);
+
+struct pipeline_circuit_preview {
+	enum pipeline_failure failure; /* Of the verdict or of the call settings. */
+	const char *text;
+	double admit; /* The share of calls that the policy admits. */
+	bool opens; /* The breaker would reject calls, in any zone. */
+	bool nearly_opens; /* The policy would, with 30% more failed and slow calls. */
+	struct value call_settings; /* Normalized, with those of the spec. */
+	struct breaker_settings settings;
+	struct window_stats stats;
+};
+
+/* Evaluates a circuit as if it had always been closed. The result is allocated in `arena`. */
+void pipeline_preview_circuit(const struct pipeline_tick *tick, struct value row,
+    struct arena *arena, struct pipeline_circuit_preview *ret);
+
+/* An agent's local breaker */
+
+/* The evaluation of a circuit that an agent opens only for itself. The policy
+ * receives the same kind of input as on a controller, built from this agent's
+ * calls. */
+struct pipeline_local {
+	struct str key;
+	struct value spec;
+	struct str zone; /* The zone being decided; "" = all. */
+	struct breaker breaker; /* The agent's breaker, which is closed. */
+	/* Set by pipeline_local_read(): the calls since the breaker closed, and
+	 * the input. `requests` is 0 if it is too early to evaluate. */
+	uint64_t requests, errors;
+	struct value input;
+	/* Set by pipeline_local_evaluate(). */
+	enum policy_outcome outcome;
+	bool open; /* Valid with POLICY_DEFINED. */
+	double admit; /* The share of calls that the policy admits. */
+	const char *cause; /* With `open`: the metric, its value and the threshold. */
+	enum pipeline_failure failure;
+	const char *text; /* Describes the failure, or "". */
+};
+/* Builds the input from the agent's calls in the tick's window store. The input
+ * is allocated in `arena` and borrows from `local`. */
+void pipeline_local_read(const struct pipeline_tick *tick,
+    struct pipeline_local *local, const struct breaker_settings *settings,
+    struct arena *arena);
+/* Evaluates the policy on that input. It does not use the window store, so it
+ * may run on another thread. */
+void pipeline_local_evaluate(const struct pipeline_tick *tick,
+    struct pipeline_local *local, struct arena *arena);
+/* Returns true if `policy` (NULL for the built-in one) rejects all calls, given a window
+ * of `local->errors` calls that all failed. Sets the input and the verdict in `local`.
+ * The evaluation has so little fuel that it may run on an event loop. */
+bool pipeline_local_allows_trip(const struct pipeline_policy *policy,
+    struct pipeline_local *local, const struct breaker_settings *settings,
+    int64_t now_ns, struct arena *arena);
+
+/* Returns true if an agent may limit the circuit's calls in flight: its strategy is adaptive,
+ * and the policy would open it if all calls failed. */
+bool pipeline_local_allows_limit(const struct pipeline_policy *policy,
+    const struct row_circuit *row, const struct breaker_settings *settings, int64_t now_ns);

@@ -1,0 +1,226 @@
+/* Reads a circuit's metric window: the calls since it closed, and its
+ * consecutive failures. Also tells how long a circuit without calls needs no evaluation. */
+#include "decision/circuit/internal.h"
+
+#include "decision/breaker/trip.h"
+
+enum {
+	HIST_SPAN_S = 10, /* Time span of one latency histogram. */
+	DISCONNECTED_MAX = 64, /* Disconnected agents that are still in the windows. */
+	SUCCESS_WINDOW_S = 10, /* An agent with a success in this time must agree to an event. */
+	STREAK_WINDOW_S = 30, /* Window for counting consecutive failures. */
+};
+
+size_t
+circuit_agents_max(const struct circuit_ctx *d)
+{
+	return d->stats.agents_expected + DISCONNECTED_MAX;
+}
+
+/* The window */
+
+/* Returns true if the window's first histogram starts before the circuit last
+ * closed. */
+static bool
+latency_is_old(const struct circuit_ctx *d)
+{
+	int64_t begin_s = object_tick_s(&d->object) - (int64_t)d->window_s;
+
+	return d->breaker.opens != 0 &&
+	    begin_s - begin_s % HIST_SPAN_S < d->breaker.since_ns / NS_PER_S;
+}
+
+void
+circuit_window_read(struct circuit_ctx *d)
+{
+	const struct pipeline_tick *tick = d->object.tick;
+	struct decision_evidence *evidence = &d->in.evidence;
+	int64_t window_s = d->settings.window_s;
+	int64_t since_s = (tick->tick_ns - d->breaker.since_ns) / NS_PER_S;
+
+	if (d->breaker.state == ROW_CLOSED)
+		window_s = MIN(window_s, since_s);
+	d->window_s = (unsigned)MAX(window_s, 1);
+	window_store_read(tick->windows, d->metric_key, d->window_s,
+	    object_tick_s(&d->object), &d->stats);
+	if (d->breaker.state == ROW_CLOSED && latency_is_old(d))
+		d->stats.latency = (struct hist){ 0 };
+	evidence->warm = window_s >= 1 && window_is_complete(&d->stats);
+	evidence->samples = d->stats.sums.requests;
+	evidence->coverage = d->stats.coverage;
+	evidence->agents_now = d->stats.agents_active;
+	d->in.expected_agents = d->stats.agents_expected;
+	d->in.rate = (d->stats.sums.requests + d->stats.sums.rejected) * 1000 /
+	    d->window_s;
+}
+
+/* Consecutive failures */
+
+static unsigned
+streak_window_s(const struct circuit_ctx *d)
+{
+	return MIN(d->window_s, (unsigned)STREAK_WINDOW_S);
+}
+
+void
+circuit_read_streak(struct circuit_ctx *d)
+{
+	d->streak = d->stats.sums.errors == 0 ?
+	    0 :
+	    window_store_streak(d->object.tick->windows, d->metric_key,
+		streak_window_s(d), object_tick_s(&d->object));
+}
+
+uint64_t
+circuit_agent_streak(struct circuit_ctx *d, struct str agent)
+{
+	size_t max = circuit_agents_max(d);
+
+	if (d->streak == 0)
+		return 0;
+	if (d->streaks == NULL) {
+		d->streaks = arena_array(d->object.arena, max, sizeof(*d->streaks));
+		d->n_streaks = window_store_streaks(d->object.tick->windows,
+		    d->metric_key, streak_window_s(d),
+		    object_tick_s(&d->object), d->streaks, max);
+	}
+	for (size_t i = 0; i < d->n_streaks; i++)
+		if (str_eq(d->streaks[i].agent, agent))
+			return d->streaks[i].n;
+	return 0;
+}
+
+/* Returns the agent's run of failures, or 0. Call it in the order of the agents' names. */
+static uint64_t
+take_run(struct window_probes **next, const struct window_probes *end, struct str agent)
+{
+	while (*next < end && str_cmp((*next)->agent, agent) < 0)
+		++*next;
+	return *next < end && str_eq((*next)->agent, agent) ? (*next)->failed : 0;
+}
+
+/* Returns true if the totals have calls that `shares` lack, as they do at the windows' memory
+ * limit. The trips of those agents are unknown. */
+static bool
+has_unknown_callers(const struct circuit_ctx *d, const struct window_share *shares, size_t n)
+{
+	struct metric_sums totals;
+	uint64_t known = 0;
+
+	for (size_t i = 0; i < n; i++)
+		known += shares[i].requests;
+	return window_store_sums(d->object.tick->windows, d->metric_key, SUCCESS_WINDOW_S,
+	    object_tick_s(&d->object), &totals) && totals.requests > known;
+}
+
+/* Counts the trips that agents have announced, or reported for the last second. The calls of
+ * this second are unknown, so there are none unless every agent that had successes has tripped. */
+static void
+read_announced_trips(struct circuit_ctx *d)
+{
+	const struct window_store *windows = d->object.tick->windows;
+	int64_t at_s = object_tick_s(&d->object);
+	size_t max = circuit_agents_max(d), n;
+	struct window_share *shares = arena_array(d->object.arena, max, sizeof(*shares));
+	struct window_probes *announced = arena_array(d->object.arena, 2 * max, sizeof(*announced));
+	struct window_probes *reported = announced + max;
+	const struct window_probes *announced_end = announced + window_store_probes(windows,
+	    d->metric_key, METRIC_TRIP_EVENT_GEN, at_s - 1, at_s + 1, announced, max);
+	const struct window_probes *reported_end = reported + window_store_probes(windows,
+	    d->metric_key, TRIP_GENERATION, at_s - 1, at_s, reported, max);
+
+	n = window_store_shares(windows, d->metric_key, SUCCESS_WINDOW_S, at_s, shares, max);
+	if (has_unknown_callers(d, shares, n))
+		return;
+	for (size_t i = 0; i < n; i++) {
+		uint64_t run = take_run(&announced, announced_end, shares[i].agent);
+
+		/* As at a tick, a reported trip counts only if callers obey it. */
+		if (run == 0 && shares[i].rejected != 0)
+			run = take_run(&reported, reported_end, shares[i].agent);
+		if (run == 0 && shares[i].requests > shares[i].errors) {
+			d->in.tripped_agents = 0;
+			return;
+		}
+		d->in.tripped_agents += run != 0;
+		d->in.tripped_failures += run;
+	}
+}
+
+void
+circuit_read_trips(struct circuit_ctx *d)
+{
+	int64_t at_s = object_tick_s(&d->object);
+	size_t max = circuit_agents_max(d);
+	struct window_probes *trips;
+
+	if (d->settings.trip_failures == 0 || d->object.circuit->spec.each.len != 0)
+		return;
+	if (d->in.is_event) {
+		read_announced_trips(d);
+		return;
+	}
+	/* If callers ignore a trip, their calls provide the usual evidence. */
+	if (d->stats.sums.errors == 0 || d->stats.sums.rejected == 0)
+		return;
+	trips = arena_array(d->object.arena, max, sizeof(*trips));
+	d->in.tripped_agents = window_store_probes(d->object.tick->windows, d->metric_key,
+	    TRIP_GENERATION, at_s - 1, at_s, trips, max);
+	for (size_t i = 0; i < d->in.tripped_agents; i++)
+		d->in.tripped_failures += trips[i].failed;
+}
+
+/* Staggered schedules for call settings, and for circuits without calls */
+
+enum {
+	SETTINGS_S = 10, /* Interval for evaluating the client settings. */
+	/* Interval for a quiet circuit, and the time without calls that makes it one. No report
+	 * is accepted later than this. */
+	QUIET_S = WINDOW_LATE_MAX_S,
+};
+
+/* Returns the seconds since the circuit's last turn in a schedule of `interval_s`. */
+static int64_t
+seconds_since_turn(const struct object *object, uint64_t interval_s)
+{
+	return (int64_t)(((uint64_t)object_tick_s(object) + pipeline_seed(object->key, 0)) %
+	    interval_s);
+}
+
+bool
+circuit_settings_due(const struct circuit_ctx *main_ctx)
+{
+	const struct pipeline_policy *policy = main_ctx->object.tick->active.policy;
+
+	return policy != NULL && policy->has_settings &&
+	    seconds_since_turn(&main_ctx->object, SETTINGS_S) * NS_PER_S <
+	    main_ctx->object.tick->period_ns;
+}
+
+int64_t
+circuit_quiet_until_s(const struct breaker_set *set, const struct pipeline_result *result)
+{
+	const struct object *object = &set->items[0].object;
+	const struct pipeline_policy *policy = object->tick->active.policy;
+	int64_t interval_s = policy != NULL && policy->has_settings ? SETTINGS_S : QUIET_S;
+
+	if (value_defined(result->row) || result->failure != PIPELINE_NOT_EVALUATED ||
+	    object->override != NULL)
+		return 0;
+	for (const struct circuit_ctx *d = set->items; d < set->items + set->n; d++)
+		if (d->breaker.state != ROW_CLOSED || d->breaker.failure_floor > 0 ||
+		    d->stats.sums.requests != 0)
+			return 0;
+	return object_tick_s(object) + interval_s -
+	    seconds_since_turn(object, (uint64_t)interval_s);
+}
+
+bool
+pipeline_circuit_is_quiet(const struct pipeline_tick *tick, struct str key, int64_t quiet_until_s)
+{
+	int64_t at_s = tick->tick_ns / NS_PER_S;
+
+	/* The second condition fails after the clock was set back. */
+	return at_s < quiet_until_s && quiet_until_s - at_s <= QUIET_S &&
+	    !window_store_has_calls(tick->windows, key, at_s - QUIET_S);
+}

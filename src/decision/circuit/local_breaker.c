@@ -1,0 +1,106 @@
+/* Evaluates an agent's local circuit breaker. It uses the same settings, input
+ * document and policy rules as a controller, on that agent's calls only. */
+#include "decision/circuit/internal.h"
+
+enum { TRIP_FUEL = 20000 }; /* Steps per query, or about a millisecond. */
+
+/* Builds a circuit row without any decision from the agent's copy. */
+static void
+build_row(const struct pipeline_local *local, struct row_circuit *ret)
+{
+	row_circuit_read(VALUE_UNDEF, ret);
+	ret->key = local->key;
+	row_circuit_spec_read(local->spec, &ret->spec);
+}
+
+void
+pipeline_local_read(const struct pipeline_tick *tick, struct pipeline_local *local,
+    const struct breaker_settings *settings, struct arena *arena)
+{
+	struct circuit_ctx d = { .breaker = local->breaker, .settings = *settings };
+	struct row_circuit row;
+
+	local->requests = local->errors = 0;
+	local->input = VALUE_UNDEF;
+	build_row(local, &row);
+	if (!object_init_circuit(&d.object, tick, &row, arena))
+		return;
+	d.metric_key = d.object.key;
+	d.object.zone = local->zone;
+	if (tick->tick_ns - local->breaker.since_ns >= NS_PER_S) {
+		circuit_window_read(&d);
+		circuit_read_streak(&d);
+		local->requests = d.stats.sums.requests;
+		local->errors = d.stats.sums.errors;
+		local->input = input_circuit(&d.object, &d.stats, d.streak,
+		    &d.breaker);
+	}
+	object_fini(&d.object);
+}
+
+void
+pipeline_local_evaluate(const struct pipeline_tick *tick,
+    struct pipeline_local *local, struct arena *arena)
+{
+	struct breaker_verdict verdict;
+	struct breaker_settings settings;
+	struct row_circuit row;
+	struct object object;
+
+	local->outcome = POLICY_FAILED;
+	local->open = false;
+	local->failure = PIPELINE_BAD_SPEC;
+	local->text = "the circuit's key is invalid";
+	build_row(local, &row);
+	if (!object_init_circuit(&object, tick, &row, arena))
+		return;
+	object_breaker_settings(&object, &settings);
+	local->outcome = evaluate_circuit_policy(&object, local->input, &verdict);
+	/* A local breaker admits all calls or none. */
+	local->open = verdict.open && (!verdict.has_admit || verdict.admit < 0.5);
+	local->admit = verdict.has_admit ? verdict.admit : !verdict.open;
+	local->cause = local->open ? evaluate_circuit_cause(&object, local->input, "") : "";
+	local->failure = object.failure;
+	local->text = object.text;
+	object_fini(&object);
+}
+
+bool
+pipeline_local_allows_trip(const struct pipeline_policy *policy,
+    struct pipeline_local *local, const struct breaker_settings *settings,
+    int64_t now_ns, struct arena *arena)
+{
+	const struct pipeline_active active = { .policy = policy };
+	const struct window_stats stats = { .known = true, .coverage = 1,
+		.window_s = (unsigned)settings->window_s,
+		.known_s = (unsigned)settings->window_s,
+		.agents_active = 1, .agents_expected = 1,
+		.sums = { .requests = local->errors, .errors = local->errors } };
+	struct pipeline_tick tick = pipeline_tick_init(NULL, now_ns, NS_PER_S, &active);
+	struct row_circuit row;
+	struct object object;
+
+	tick.fuel = TRIP_FUEL;
+	build_row(local, &row);
+	if (!object_init_circuit(&object, &tick, &row, arena))
+		return false;
+	object.zone = local->zone;
+	local->input = input_circuit(&object, &stats, local->errors, &local->breaker);
+	object_fini(&object);
+	pipeline_local_evaluate(&tick, local, arena);
+	return local->outcome == POLICY_DEFINED && local->open && local->admit == 0;
+}
+
+bool
+pipeline_local_allows_limit(const struct pipeline_policy *policy, const struct row_circuit *row,
+    const struct breaker_settings *settings, int64_t now_ns)
+{
+	struct pipeline_local local = { .key = row->key, .spec = row->spec.raw,
+		.errors = (uint64_t)settings->min_volume };
+	struct arena *arena = arena_new();
+	bool allowed = settings->strategy == BREAKER_ADAPTIVE &&
+	    pipeline_local_allows_trip(policy, &local, settings, now_ns, arena);
+
+	arena_free(arena);
+	return allowed;
+}

@@ -1,0 +1,226 @@
+/* What targets and circuits share: an object at one tick, and the evaluation of its
+ * policy. Unless stated otherwise, results are allocated in the object's arena. */
+#pragma once
+
+#include "api/wire/wire.h"
+#include "decision/policy/tick.h"
+
+/* X(ident, entry, rule, type): the rules that the pipeline evaluates. A rule of
+ * type NOTE does not decide anything. */
+#define PIPELINE_QUERIES(X) \
+	BUNDLE_DECIDING_RULES(X) \
+	X(REASONS, scaling, "reasons", NOTE) \
+	X(SETTINGS, circuit, "settings", NOTE) \
+	X(ROLLOUT, PIPELINE_ROLLOUT, "deny", NOTE)
+#define PIPELINE_ROLLOUT "data.regent.rollout"
+
+enum query {
+#define X(ident, entry, rule, type) QUERY_##ident,
+	PIPELINE_QUERIES(X)
+#undef X
+};
+enum {
+	QUERY__COUNT = 0
+#define X(ident, entry, rule, type) +1
+	PIPELINE_QUERIES(X)
+#undef X
+};
+
+struct pipeline_policy {
+	struct arena *arena; /* Owns `data`. */
+	const char *scaling, *circuit; /* Entry point packages. */
+	const char *request; /* That of the per-request rules; NULL in tests. */
+	struct rego_policy *rego;
+	struct rego_query *queries[QUERY__COUNT];
+	struct value data;
+	struct rego_precomputed *
+	    precomputed; /* Results that depend only on `data`; NULL in tests. */
+	/* Map keys to the setting layers of data.regent.targets and
+	 * data.regent.circuits. */
+	struct map targets, circuits;
+	bool has_scaling; /* The entry point for targets exists. */
+	bool has_self_tuning; /* It has a rule `self_tuning`, like the default policy. */
+	bool has_open_rule; /* A rule `decision` or `open` exists. */
+	bool has_circuits; /* Any rule that can decide a circuit exists. */
+	bool has_admit_rule; /* A rule `admit` exists. */
+	bool has_settings; /* A rule `settings` for clients exists. */
+	bool has_rollout_rules; /* A rule data.regent.rollout.deny exists. */
+};
+
+/* Comparing settings (setting_diff.c) */
+
+typedef void setting_difference_fn(void *data, enum row_object kind,
+    const struct setting_difference *difference);
+
+/* Calls `fn` for each setting that differs, in the order of settings.def. */
+void scale_settings_diff(const struct scale_settings *a, const struct scale_settings *b,
+    setting_difference_fn *fn, void *data);
+
+/* Works like scale_settings_diff(), for a circuit. */
+void breaker_settings_diff(const struct breaker_settings *a, const struct breaker_settings *b,
+    setting_difference_fn *fn, void *data);
+
+/* Building values */
+
+/* Returns `n`, capped at SCALE_REPLICAS_MAX. */
+uint32_t clamp_replicas(uint64_t n);
+
+/* Returns `ns` since the epoch as an RFC 3339 string. */
+struct value time_value(struct arena *arena, int64_t ns);
+
+/* Returns an array that borrows the `n` strings. */
+struct value texts_value(struct arena *arena, const char *const *texts,
+    size_t n);
+/* Returns `input` if it fits into PIPELINE_INPUT_MAX bytes, and otherwise undefined. */
+struct value recordable_input(struct value input);
+/* Copies `text` into `arena` as one line of at most PIPELINE_REASON_MAX bytes. */
+const char *one_line(struct arena *arena, struct str text);
+
+/* A target or circuit at one tick */
+
+struct object {
+	const struct pipeline_tick *tick;
+	struct arena *arena; /* Owns the result. */
+	struct arena *scratch; /* Reset for each evaluation. */
+	/* Exactly one of the two rows is set. */
+	const struct row_target *target;
+	const struct row_circuit *circuit;
+	/* Fields that both kinds of row have. */
+	struct str key, region, namespace, kind, name;
+	struct value spec, settings, labels, status;
+	struct value queries; /* A target's PromQL queries by name, or undefined. */
+	struct str service;
+	uint64_t revision, version;
+	const struct row_change *changed;
+	const struct row_last_decision *decided;
+	const struct row_override *override; /* The stop, or else the active override, or NULL. */
+	const struct row_override *stop; /* The emergency stop; not `known` if there is none. */
+	const char *override_ended; /* Describes an override that expired at this tick, or NULL. */
+	/* For a per-zone circuit: the zone being evaluated ("" = agents without
+	 * a zone), and the state of all zones. */
+	struct str zone;
+	struct value zones;
+	struct str instance; /* Empty for the whole service. */
+	struct setting_layer *spec_layer; /* Settings from the spec. */
+	/* Set by object_breaker_settings(): the threshold that replaces the
+	 * policy's verdict, or 0; and whether a verdict cannot be a share. */
+	int64_t error_percent;
+	bool all_or_none;
+	bool errors_only; /* The user set `error_percent`, so slow calls do not count. */
+	/* Outcome of the last evaluation. */
+	enum query query;
+	enum pipeline_failure failure;
+	const char *text;
+};
+
+/* Initializes `object` from a borrowed target row. Returns false if the key is
+ * invalid, or if the row was already decided at this tick or later. After
+ * success, call object_fini(). */
+bool object_init_target(struct object *object, const struct pipeline_tick *tick,
+    const struct row_target *row, struct arena *arena);
+
+/* Initializes `object` from a circuit row, like object_init_target(). */
+bool object_init_circuit(struct object *object,
+    const struct pipeline_tick *tick, const struct row_circuit *row,
+    struct arena *arena);
+
+/* Frees the object's settings and scratch arena. */
+void object_fini(struct object *object);
+
+/* Returns the tick's time in seconds since the epoch. */
+int64_t object_tick_s(const struct object *object);
+
+/* Returns true if an operator set an override since the last decision. */
+bool object_has_new_override(const struct object *object);
+/* Describes the active override: user, expiry and note. */
+const char *object_override_text(const struct object *object);
+
+/* Records why an evaluation gave no result. Only the first failure is kept. */
+void object_fail(struct object *object, enum pipeline_failure failure,
+    const char *fmt, ...) PRINTF_LIKE(3, 4);
+
+/* Parses data.regent into the policy's setting layers. Returns ERR_INVAL with
+ * the path of a bad value. */
+MUST_CHECK enum err policy_read_settings(struct pipeline_policy *policy,
+    struct diag *diag);
+
+/* Frees the policy's setting layers. */
+void policy_free_settings(struct pipeline_policy *policy);
+/* Compiles the queries for the given entry points. Compile errors are added to
+ * `errors`. */
+MUST_CHECK enum err policy_prepare(struct pipeline_policy *policy,
+    const char *scaling, const char *circuit, struct rego_errors *errors);
+
+/* Frees the compiled queries. */
+void policy_queries_free(struct pipeline_policy *policy);
+
+/* Computes a target's settings from all layers. If the spec's settings are
+ * invalid, it records PIPELINE_BAD_SPEC and uses the bundle's. */
+void object_scale_settings(struct object *object, struct scale_settings *ret);
+/* Returns true if the spec leaves the size to the forecaster. */
+bool object_is_self_tuning(const struct object *object);
+
+/* Computes a circuit's settings, like object_scale_settings(). */
+void object_breaker_settings(struct object *object,
+    struct breaker_settings *ret);
+
+/* Builds a row of a decide command from the common fields and `extra`. */
+struct value object_row(struct object *object, bool memory_only,
+    const struct row_proposed_decision_values *extra);
+
+/* Evaluating the policy (policy_result.c) */
+
+/* Returns the policy's proposal for a target with `current` replicas. Records a
+ * failure if the result is unusable. */
+struct scale_proposal evaluate_scaling(struct object *object, struct value input,
+    const struct scale_settings *settings, uint32_t current);
+/* Returns the policy's reasons joined into one line, or "". */
+const char *evaluate_reasons(struct object *object, struct value input);
+/* Evaluates whether the policy opens the circuit, or which share of calls it admits. */
+enum policy_outcome evaluate_circuit_policy(struct object *object,
+    struct value input, struct breaker_verdict *ret);
+/* Returns {error_rate, slow_rate}: the thresholds at which the policy trips the
+ * circuit, as far as it has any. */
+struct value evaluate_circuit_thresholds(const struct object *object, struct value input);
+/* Describes what decides the verdict for `input`, such as "error rate 97% > 10%
+ * (120 calls in 30 s)". `detail` is added inside the parentheses. */
+const char *evaluate_circuit_cause(const struct object *object, struct value input,
+    const char *detail);
+/* Evaluates the call settings into *ret, which is undefined if the policy has none.
+ * Returns NULL, or why they are unusable. That is not a failure of the breaker. */
+const char *evaluate_call_settings(const struct object *object, struct value input,
+    struct value *ret);
+
+/* The policy's input (input.c) */
+
+struct target_windows {
+	struct window_stats long_window, short_window;
+};
+
+/* Builds `input.history` from the past decisions. */
+struct value history_value(struct arena *arena,
+    const struct scale_memory *memory);
+/* Returns input.spec, which borrows from `spec`. */
+struct value spec_value(struct arena *arena, const struct row_target_spec *spec,
+    const struct scale_settings *settings);
+
+/* Returns a target's query results by name, an error message for all, or undefined. */
+struct value object_query_results(const struct object *object);
+
+/* Returns `metrics` overlaid with `queried`. A null in `queried` removes the metric. */
+struct value metrics_with(struct arena *arena, struct value metrics,
+    struct value queried);
+/* Returns `input` with its missing members taken from `defaults`. */
+struct value input_with_defaults(struct arena *arena, struct value input,
+    struct value defaults);
+/* Builds the input of a scaling policy. */
+struct value input_target(struct object *object,
+    const struct target_windows *windows, struct value queried,
+    const struct scale_memory *memory, const struct scale_input *in);
+
+/* Builds the input of a circuit policy. */
+struct value input_circuit(struct object *object,
+    const struct window_stats *stats, uint64_t consecutive_failures,
+    const struct breaker *breaker);
+/* Builds a circuit's input.metrics, except for consecutive_failures. */
+struct value input_circuit_metrics(struct arena *arena, const struct window_stats *stats);

@@ -1,0 +1,560 @@
+/* Compiles a region's bundle into a policy, validates its rules and settings,
+ * and computes the layered settings of each object. */
+#include "decision/forecast/forecast.h"
+#include "decision/policy/internal.h"
+
+#include <stdio.h>
+
+#include "base/typo_suggest.h"
+
+/* Parsing data.regent */
+
+static struct str
+key_text(struct value key)
+{
+	return key.tag == VALUE_STRING ? value_str(key) : STR("?");
+}
+
+/* Returns true if `key` can match an object, or is "*". Settings under any
+ * other key would be ignored silently. */
+static bool
+is_layer_key(enum row_object object, struct str key)
+{
+	struct str rest = key, kind = STR("");
+	unsigned n = 0;
+	ptrdiff_t slash;
+
+	if (str_eq_c(key, "*"))
+		return true;
+	while ((slash = str_find(rest, STR("/"), 0)) > 0) {
+		kind = str_from(rest.p, (size_t)slash);
+		rest = str_from(rest.p + slash + 1,
+		    rest.len - (size_t)slash - 1);
+		n++;
+	}
+	return slash != 0 && rest.len != 0 && (n == 2 || n == 3) &&
+	    str_find(key, STR("*"), 0) < 0 &&
+	    str_eq_c(kind, "circuit") == (object == ROW_CIRCUIT);
+}
+
+/* Fills `map` with the layers of one section of data.regent. */
+static enum err
+layers_read(enum row_object object, const char *name, struct value layers,
+    struct map *map, struct diag *diag)
+{
+	const char *kind = object == ROW_CIRCUIT ? "circuit" : "KIND";
+	struct diag cause = { 0 };
+	uint32_t i;
+	enum err e;
+
+	if (value_defined(layers) && layers.tag != VALUE_OBJECT)
+		return err_set(diag, ERR_INVAL,
+		    "data.regent.%s: expected an object that maps keys to settings",
+		    name);
+	for (i = 0; value_defined(layers) && i < layers.len; i++) {
+		struct str key = key_text(layers.pairs[i].key);
+		struct setting_layer *layer;
+
+		if (!is_layer_key(object, key))
+			return err_set(diag, ERR_INVAL, "data.regent.%s[\""
+			    STR_FMT "\"]: the key must be *, NAMESPACE/%s/NAME "
+			    "or REGION/NAMESPACE/%s/NAME",
+			    name, STR_ARG(key), kind, kind);
+		e = setting_layer_new(object, layers.pairs[i].val, &layer,
+		    &cause);
+		if (e != OK)
+			return err_set(diag, e, "data.regent.%s[\"" STR_FMT
+			    "\"]: %s", name, STR_ARG(key), cause.text);
+		setting_layer_free(map_put(map, key, layer));
+	}
+	return OK;
+}
+
+static const char *
+key_nearest(const struct row_table *table, struct str key)
+{
+	struct nearest nearest;
+
+	nearest_init(&nearest, key);
+	for (size_t i = 0; i < table->n_fields; i++)
+		nearest_try(&nearest, str_from_c(table->fields[i].name));
+	return nearest.best.p;
+}
+
+enum err
+policy_read_settings(struct pipeline_policy *policy, struct diag *diag)
+{
+	struct value regent;
+	struct row_bundle_settings parts;
+	struct row_data data;
+	struct diag cause = { 0 };
+	uint32_t i;
+	enum err e;
+
+	row_data_read(policy->data, &data);
+	regent = data.regent;
+	if (!value_defined(regent))
+		return OK;
+	if (regent.tag != VALUE_OBJECT)
+		return err_set(diag, ERR_INVAL,
+		    "data.regent: expected an object, got %s",
+		    value_type_name(regent));
+	for (i = 0; i < regent.len; i++) {
+		struct str key = key_text(regent.pairs[i].key);
+		const char *nearest = key_nearest(&row_bundle_settings_table, key);
+
+		if (!str_eq_c(key, nearest))
+			return err_set(diag, ERR_INVAL, "data.regent: unknown "
+			    "key \"" STR_FMT "\"; did you mean \"%s\"?",
+			    STR_ARG(key), nearest);
+	}
+	row_bundle_settings_read(regent, &parts);
+	e = rollout_rules_validate(parts.rollout, &cause);
+	if (e != OK)
+		return err_set(diag, e, PIPELINE_ROLLOUT ": %s", cause.text);
+	e = layers_read(ROW_TARGET, "targets", parts.targets,
+	    &policy->targets, diag);
+	return e != OK ? e : layers_read(ROW_CIRCUIT, "circuits",
+	    parts.circuits, &policy->circuits, diag);
+}
+
+/* Queries */
+
+/* Returns true if the package `circuit` defines `rule`. */
+static bool
+has_rule(const struct pipeline_policy *policy, const char *circuit,
+    const char *rule)
+{
+	struct buf path = { 0 };
+	bool has;
+
+	buf_printf(&path, "%s.%s", circuit, rule);
+	has = rego_policy_has_path(policy->rego, buf_cstr(&path));
+	buf_fini(&path);
+	return has;
+}
+
+enum err
+policy_prepare(struct pipeline_policy *policy, const char *scaling,
+    const char *circuit, struct rego_errors *errors)
+{
+	const struct {
+		const char *entry, *rule;
+	} queries[] = {
+#define X(ident, entry, rule, type) { entry, rule },
+		PIPELINE_QUERIES(X)
+#undef X
+	};
+	struct rego_options options = { 0 };
+	size_t i;
+	enum err e = OK;
+
+	for (i = 0; e == OK && i < ARRAY_LEN(queries); i++) {
+		struct buf text = { 0 };
+
+		buf_printf(&text, "%s.%s", queries[i].entry, queries[i].rule);
+		e = rego_prepare(policy->rego, buf_str(&text), &options,
+		    &policy->queries[i], errors);
+		buf_fini(&text);
+	}
+	policy->has_scaling = rego_policy_has_path(policy->rego, scaling);
+	policy->has_self_tuning = has_rule(policy, scaling, "self_tuning");
+	policy->has_open_rule = has_rule(policy, circuit, "decision") ||
+	    has_rule(policy, circuit, "open");
+	policy->has_settings = has_rule(policy, circuit, "settings");
+	policy->has_admit_rule = has_rule(policy, circuit, "admit");
+	policy->has_rollout_rules = has_rule(policy, PIPELINE_ROLLOUT, "deny");
+	policy->has_circuits = policy->has_open_rule || policy->has_admit_rule ||
+	    has_rule(policy, circuit, "allow") ||
+	    has_rule(policy, circuit, "deny");
+	return e;
+}
+
+/* A rule's type is checked by compiling a comparison with a value of the
+ * expected type. */
+enum rule_type { NOTE, ANY, NUMBER, NUMBERS, TEXT, BOOL };
+static const struct {
+	const char *comparison, *name;
+} types[] = {
+	[NOTE] = { NULL, NULL },
+	[ANY] = { NULL, NULL },
+	[NUMBER] = { " = 0", "a number" },
+	[NUMBERS] = { "[_] = 0", "an object of numbers" },
+	[TEXT] = { " = \"\"", "a string" },
+	[BOOL] = { " = true", "a boolean" },
+};
+
+struct expected_rule {
+	const char *entry, *rule;
+	enum rule_type type;
+};
+
+static bool
+can_have_type(struct rego_policy *rego, const char *path, enum rule_type type)
+{
+	const struct rego_options options = { 0 };
+	struct rego_errors errors = { .arena = arena_new() };
+	struct rego_query *query = NULL;
+	struct buf text = { 0 };
+	bool possible;
+
+	buf_printf(&text, "%s%s", path, types[type].comparison);
+	possible = rego_prepare(rego, buf_str(&text), &options, &query,
+	    &errors) == OK || errors.list.items[0].code != REGO_TYPE;
+	rego_query_free(query);
+	buf_fini(&text);
+	arena_free(errors.arena);
+	return possible;
+}
+
+static enum err
+check_rule(struct rego_policy *rego, const char *path, enum rule_type type,
+    struct diag *diag)
+{
+	struct rego_rule_info rule = { .file = NULL };
+	size_t n = rego_policy_n_rules(rego);
+
+	if (types[type].comparison == NULL || can_have_type(rego, path, type))
+		return OK;
+	for (size_t i = 0; i < n; i++) {
+		rule = rego_policy_rule(rego, i);
+		if (strcmp(rule.path, path) == 0)
+			break;
+	}
+	return err_at(diag, ERR_REFUSED, rule.file, rule.row, 0,
+	    "%s can never be %s, so it cannot decide anything", path,
+	    types[type].name);
+}
+
+/* Checks the rules of the package `entry`, if it exists. */
+static enum err
+check_rules(struct rego_policy *rego, const char *entry,
+    const struct expected_rule *rules, size_t n, struct diag *diag)
+{
+	struct buf path = { 0 }, names = { 0 };
+	bool decides = !rego_policy_has_path(rego, entry);
+	enum err e = OK;
+
+	for (size_t i = 0; e == OK && i < n; i++) {
+		if (rules[i].entry != entry)
+			continue;
+		buf_clear(&path);
+		buf_printf(&path, "%s.%s", entry, rules[i].rule);
+		if (rego_policy_has_path(rego, buf_cstr(&path))) {
+			/* Call settings have an effect of their own. */
+			decides |= rules[i].type != NOTE || i == QUERY_SETTINGS;
+			e = check_rule(rego, buf_cstr(&path), rules[i].type,
+			    diag);
+		} else if (rules[i].type != NOTE) {
+			buf_printf(&names, "%s%s", names.len == 0 ? "" : ", ",
+			    rules[i].rule);
+		}
+	}
+	if (e == OK && !decides)
+		e = err_set(diag, ERR_REFUSED, "%s cannot decide anything: "
+		    "define one of the rules %s", entry, buf_cstr(&names));
+	buf_fini(&path);
+	buf_fini(&names);
+	return e;
+}
+
+enum err
+pipeline_check_rules(struct rego_policy *rego, const char *scaling,
+    const char *circuit, struct diag *diag)
+{
+	const struct expected_rule rules[] = {
+#define X(ident, entry, rule, type) { entry, rule, type },
+		PIPELINE_QUERIES(X)
+#undef X
+	};
+	enum err e = check_rules(rego, scaling, rules, ARRAY_LEN(rules), diag);
+
+	return e != OK ? e : check_rules(rego, circuit, rules,
+	    ARRAY_LEN(rules), diag);
+}
+
+void
+policy_queries_free(struct pipeline_policy *policy)
+{
+	for (size_t i = 0; i < QUERY__COUNT; i++) {
+		rego_query_free(policy->queries[i]);
+		policy->queries[i] = NULL;
+	}
+}
+
+static enum err
+compile(struct pipeline_policy *policy, const struct bundle *bundle,
+    struct rego_errors *errors)
+{
+	const struct rego_options options = { .data = bundle->data };
+	enum err e = rego_compile(bundle->sources, bundle->n_policies, &options,
+	    &policy->rego, errors);
+
+	if (e == OK)
+		e = policy_prepare(policy, bundle->scaling, bundle->circuit,
+		    errors);
+	if (e != OK)
+		return ERR_SYNTAX;
+	policy->precomputed = rego_precomputed_new(policy->rego, policy->data);
+	return OK;
+}
+
+enum err
+pipeline_policy_new(const struct bundle *bundle, struct pipeline_policy **ret,
+    struct rego_errors *errors, struct diag *diag)
+{
+	struct pipeline_policy *policy = mem_zalloc(sizeof(*policy));
+	enum err e;
+
+	policy->arena = arena_new();
+	policy->data = value_copy(policy->arena, bundle->data);
+	policy->scaling = arena_strdup(policy->arena, bundle->scaling);
+	policy->circuit = arena_strdup(policy->arena, bundle->circuit);
+	policy->request = bundle->request == NULL ? policy->circuit :
+	    arena_strdup(policy->arena, bundle->request);
+	e = policy_read_settings(policy, diag);
+	if (e == OK)
+		e = compile(policy, bundle, errors);
+	if (e == OK)
+		*ret = policy;
+	else
+		pipeline_policy_free(policy);
+	return e;
+}
+
+struct rego_policy *
+pipeline_policy_rego(const struct pipeline_policy *policy)
+{
+	return policy->rego;
+}
+
+struct value
+pipeline_policy_data(const struct pipeline_policy *policy)
+{
+	return policy->data;
+}
+
+const struct rego_precomputed *
+pipeline_policy_precomputed(const struct pipeline_policy *policy)
+{
+	return policy->precomputed;
+}
+
+const char *
+pipeline_policy_scaling(const struct pipeline_policy *policy)
+{
+	return policy->scaling;
+}
+
+const char *
+pipeline_policy_circuit(const struct pipeline_policy *policy)
+{
+	return policy->circuit;
+}
+
+bool
+pipeline_policy_has_circuits(const struct pipeline_policy *policy)
+{
+	return policy->has_circuits;
+}
+
+static void
+layers_free(struct map *map)
+{
+	struct map_entry *entry;
+	size_t i = 0;
+
+	while ((entry = map_next(map, &i)) != NULL)
+		setting_layer_free(entry->data);
+	map_fini(map);
+}
+
+void
+policy_free_settings(struct pipeline_policy *policy)
+{
+	layers_free(&policy->targets);
+	layers_free(&policy->circuits);
+}
+
+void
+pipeline_policy_free(struct pipeline_policy *policy)
+{
+	if (policy == NULL)
+		return;
+	policy_queries_free(policy);
+	rego_precomputed_free(policy->precomputed);
+	rego_policy_unref(policy->rego);
+	policy_free_settings(policy);
+	arena_free(policy->arena);
+	mem_free(policy);
+}
+
+/* Validating a spec */
+
+/* Validates the raw values, so that a non-number is reported instead of defaulted. */
+static enum err
+check_bounds(struct value spec, struct diag *diag)
+{
+	static const char *const names[] = { "min", "max" };
+	int64_t bounds[] = { 0, SCALE_REPLICAS_MAX };
+
+	for (size_t i = 0; i < ARRAY_LEN(names); i++) {
+		struct value v = value_get(spec, value_string_c(names[i]));
+
+		if (value_defined(v) && v.tag != VALUE_NULL &&
+		    (!value_to_int64(v, &bounds[i]) || bounds[i] < 0 ||
+		    bounds[i] > SCALE_REPLICAS_MAX))
+			return err_set(diag, ERR_INVAL,
+			    "%s: expected an integer from 0 to %d", names[i],
+			    SCALE_REPLICAS_MAX);
+	}
+	return bounds[0] <= bounds[1] ? OK : err_set(diag, ERR_INVAL,
+	    "min %lld is greater than max %lld", (long long)bounds[0],
+	    (long long)bounds[1]);
+}
+
+enum err
+pipeline_check_spec(enum row_object kind, struct value spec, struct diag *diag)
+{
+	struct row_circuit_spec parsed_spec; /* A target's spec has the same `settings` member. */
+	struct setting_layer *layer;
+	enum err e;
+
+	if (spec.tag != VALUE_OBJECT)
+		return err_set(diag, ERR_INVAL, "a spec must be an object, got %s",
+		    value_type_name(spec));
+	row_circuit_spec_read(spec, &parsed_spec);
+	e = kind == ROW_CIRCUIT ? OK : check_bounds(spec, diag);
+	if (e == OK && kind == ROW_TARGET)
+		e = scaling_spec_check(spec, diag);
+	if (e == OK)
+		e = setting_layer_from_spec(kind, spec, parsed_spec.settings,
+		    &layer, diag);
+	if (e == OK)
+		setting_layer_free(layer);
+	return e;
+}
+
+/* An object's settings */
+
+/* Looks up the bundle's layers for an object; missing ones are NULL. */
+static void
+layers_get(const struct object *object, enum row_object kind,
+    const struct setting_layer *layers[SETTING_LAYERS])
+{
+	const struct pipeline_policy *policy = object->tick->active.policy;
+	const struct map *map = policy == NULL ? NULL : kind == ROW_CIRCUIT ?
+	    &policy->circuits : &policy->targets;
+	struct str keys[SETTING_LAYERS];
+	size_t i;
+
+	setting_keys(object->key, keys);
+	for (i = 0; i < SETTING_LAYERS; i++)
+		layers[i] = map == NULL || map->n == 0 ? NULL :
+		    map_get(map, keys[i]);
+}
+
+/* Parses the spec's layer. Returns NULL and records a failure if it is invalid. */
+static const struct setting_layer *
+read_spec_layer(struct object *object, enum row_object kind)
+{
+	struct diag diag = { 0 };
+
+	if (setting_layer_from_spec(kind, object->spec, object->settings,
+	    &object->spec_layer, &diag) != OK)
+		object_fail(object, PIPELINE_BAD_SPEC, "%s", diag.text);
+	return object->spec_layer;
+}
+
+bool
+object_is_self_tuning(const struct object *object)
+{
+	const struct pipeline_policy *policy = object->tick->active.policy;
+	struct value metrics = value_get(object->spec, value_string_c("metrics"));
+	struct metric_entry entry;
+
+	for (uint32_t i = 0; metrics.tag == VALUE_ARRAY && i < metrics.len; i++) {
+		metric_entry_read(metrics.items[i], &entry);
+		if (metric_entry_has_target(&entry) && !entry.forecast)
+			return false;
+	}
+	return value_defined(value_get(object->spec, value_string_c("slo"))) ||
+	    policy == NULL || !policy->has_scaling || policy->has_self_tuning;
+}
+
+void
+object_scale_settings(struct object *object, struct scale_settings *ret)
+{
+	const struct setting_layer *layers[SETTING_LAYERS];
+	size_t i;
+
+	scale_settings_init(ret);
+	/* The forecaster has its own hysteresis and headroom. */
+	if (object_is_self_tuning(object))
+		ret->scale_down_stabilization_s = FORECAST_STABILIZATION_S;
+	layers_get(object, ROW_TARGET, layers);
+	for (i = 0; i < SETTING_LAYERS; i++)
+		scale_settings_apply(ret, layers[i]);
+	if (value_defined(object->settings)) /* Few targets have settings in their spec. */
+		scale_settings_apply(ret, read_spec_layer(object, ROW_TARGET));
+}
+
+void
+object_breaker_settings(struct object *object, struct breaker_settings *ret)
+{
+	enum { DEFAULT_ERROR_PERCENT = 10 };
+	const struct pipeline_active *active = &object->tick->active;
+	const struct setting_layer *layers[SETTING_LAYERS];
+	size_t i;
+
+	breaker_settings_init(ret);
+	layers_get(object, ROW_CIRCUIT, layers);
+	for (i = 0; i < SETTING_LAYERS; i++)
+		breaker_settings_apply(ret, layers[i]);
+	breaker_settings_apply(ret, read_spec_layer(object, ROW_CIRCUIT));
+	object->error_percent = ret->error_percent;
+	object->errors_only = ret->error_percent != 0;
+	object->all_or_none = ret->strategy == BREAKER_THRESHOLD;
+	if (ret->strategy != BREAKER_THRESHOLD)
+		return;
+	ret->ramp_s = MAX(ret->ramp_s, 0);
+	if (ret->error_percent == 0 &&
+	    (active->policy == NULL ? active->version == 0 : !active->policy->has_circuits))
+		object->error_percent = ret->error_percent = DEFAULT_ERROR_PERCENT;
+}
+
+/* Computes scaling or breaker settings for an object outside a tick. */
+static void
+compute_settings(const struct pipeline_policy *policy, struct str key,
+    struct value spec, struct scale_settings *scale,
+    struct breaker_settings *breaker)
+{
+	const struct pipeline_active active = { .policy = policy };
+	const struct pipeline_tick tick = pipeline_tick_init(NULL, 0, 0, &active);
+	struct row_circuit_spec parsed_spec; /* A target's spec has the same `settings` member. */
+	struct object object = { .tick = &tick, .key = key, .spec = spec,
+		.text = "" };
+
+	row_circuit_spec_read(spec, &parsed_spec);
+	object.settings = parsed_spec.settings;
+	object.scratch = object.arena = arena_new(); /* For the text of a failure. */
+	if (scale != NULL)
+		object_scale_settings(&object, scale);
+	if (breaker != NULL)
+		object_breaker_settings(&object, breaker);
+	object_fini(&object);
+}
+
+void
+pipeline_breaker_settings(const struct pipeline_policy *policy, struct str key,
+    struct value spec, struct breaker_settings *ret)
+{
+	compute_settings(policy, key, spec, NULL, ret);
+}
+
+void
+pipeline_scale_settings(const struct pipeline_policy *policy, struct str key,
+    struct value spec, struct scale_settings *ret)
+{
+	compute_settings(policy, key, spec, ret, NULL);
+}

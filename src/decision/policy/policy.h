@@ -1,0 +1,148 @@
+/* A region's compiled policy, and the settings of its objects.
+ *
+ * For a target, the first defined rule of the entry point E is used:
+ *
+ *   E.desired_replicas  a number, rounded up
+ *   E.proposals         {name: number}: the highest; while one is invalid or missing,
+ *                       the others can only scale out
+ *   E.ratio             multiplies the ready replicas; ignored near 1
+ *
+ * E.reasons is a set of strings. For a circuit:
+ *
+ *   E.admit     the share of calls to admit, 0 to 1; a few always pass;
+ *               evaluated at each tick while it is below 1
+ *   E.decision  "allow", or "deny" or "open_circuit" to open
+ *   E.open      a boolean
+ *   E.allow     false opens, as does undefined with E.deny true; used
+ *               only without a rule E.decision or E.open
+ *
+ * E.settings holds call settings (api/row/call_settings.h). It is evaluated at
+ * each change and every ten seconds, and does not outlive its bundle version.
+ * An undefined, failed or invalid result keeps the current state and is
+ * reported. input.current_replicas is absent until replicas are observed.
+ *
+ * Settings are layered, with later layers taking precedence:
+ * 1. The defaults in decision/settings/settings.def.
+ * 2. The bundle's data.regent.targets["*"] or data.regent.circuits["*"].
+ * 3. Its entries for NAMESPACE/KIND/NAME, then REGION/NAMESPACE/KIND/NAME.
+ * 4. The spec's `settings`, and a circuit spec's window, open_duration and so on.
+ *
+ * A group (scale_up, scale_down) is merged field by field, and a list is replaced as a whole.
+ * pipeline_policy_new() rejects a bundle with invalid settings. */
+#pragma once
+
+#include "api/row/scaling_spec.h"
+#include "opa/bundle/bundle.h"
+#include "decision/decision.h"
+
+enum {
+	PIPELINE_LATE_S = 2, /* A tick is evaluated this long after its time. */
+	PIPELINE_MISSED_S = 30, /* Older missed ticks are skipped. */
+	PIPELINE_SCALE_S = 10, /* Default scaling interval. */
+	PIPELINE_CIRCUIT_S = 1, /* Default circuit interval. */
+	PIPELINE_REASON_MAX = 480, /* Bytes of a reason. */
+	PIPELINE_REASONS_MAX = 16, /* Policy reasons that are kept. */
+	PIPELINE_INPUT_MAX = 8 << 10, /* Bytes of a recorded input. */
+	PIPELINE_MEMORY_MAX = 64 << 20, /* Bytes per evaluation. */
+};
+#define PIPELINE_FUEL UINT64_C(20000000) /* Steps per evaluation. */
+
+/* A region's policy */
+
+/* A compiled policy. It is immutable, can be shared by threads, and does not
+ * reference its bundle. */
+struct pipeline_policy;
+
+/* Compiles a bundle into a policy, which the caller frees. Returns ERR_SYNTAX
+ * with `errors`, whose arena the caller provides, or ERR_INVAL with `diag` for
+ * invalid settings. */
+MUST_CHECK enum err pipeline_policy_new(const struct bundle *bundle,
+    struct pipeline_policy **ret, struct rego_errors *errors,
+    struct diag *diag);
+
+/* Frees a policy; `policy` may be NULL. */
+void pipeline_policy_free(struct pipeline_policy *policy);
+/* Checks that each existing entry point has a deciding rule of a usable type.
+ * Without one, the policy would silently change nothing. Returns ERR_REFUSED. */
+MUST_CHECK enum err pipeline_check_rules(struct rego_policy *rego,
+    const char *scaling, const char *circuit, struct diag *diag);
+/* Checks the names and constants in all branches of the rule `settings` of the package
+ * `circuit`. `data` may be undefined. Returns ERR_REFUSED with the file and line. */
+MUST_CHECK enum err pipeline_check_call_settings(const struct rego_policy *rego,
+    const char *circuit, struct value data, struct diag *diag);
+/* Returns the compiled modules, which the policy owns. */
+struct rego_policy *pipeline_policy_rego(const struct pipeline_policy *policy);
+
+/* Returns the data document, which the policy owns. */
+struct value pipeline_policy_data(const struct pipeline_policy *policy);
+
+/* Returns the precomputed rule results, which the policy owns. */
+const struct rego_precomputed *
+pipeline_policy_precomputed(const struct pipeline_policy *policy);
+/* Returns the entry point for targets, such as "data.scaling". */
+const char *pipeline_policy_scaling(const struct pipeline_policy *policy);
+
+/* Returns the entry point for circuits, such as "data.circuit". */
+const char *pipeline_policy_circuit(const struct pipeline_policy *policy);
+
+/* Validates a spec's settings and numbers before it is committed. Returns
+ * ERR_INVAL with the offending key, and suggests the closest name for an
+ * unknown key. */
+MUST_CHECK enum err pipeline_check_spec(enum row_object kind, struct value spec,
+    struct diag *diag);
+
+/* Returns the random seed for evaluating an object at a tick. */
+uint64_t pipeline_seed(struct str key, int64_t tick_ns);
+
+/* A region's active policy. */
+struct pipeline_active {
+	const struct pipeline_policy *policy; /* NULL if no bundle is active. */
+	uint64_t version, activation; /* From the row of the active bundle; 0 = none. */
+	const char *external; /* Digest of data.external; NULL or "" = none. */
+};
+
+/* Returns the built-in policy (policies/scaling), which is never freed. */
+const struct pipeline_policy *pipeline_default_policy(void);
+
+/* Returns the policy that scales a region's targets: the active one, or the
+ * built-in one if there is no bundle or it has no scaling policy. Returns NULL
+ * if a version is active but did not compile. */
+const struct pipeline_policy *
+pipeline_scaling_policy(const struct pipeline_active *active);
+
+/* Returns true if the policy has any rule for circuits. */
+bool pipeline_policy_has_circuits(const struct pipeline_policy *policy);
+
+/* Settings */
+
+/* Computes a circuit's settings from the bundle (`policy` may be NULL) and the
+ * spec. Invalid spec settings are ignored. */
+void pipeline_breaker_settings(const struct pipeline_policy *policy,
+    struct str key, struct value spec, struct breaker_settings *ret);
+/* Computes a target's settings, like pipeline_breaker_settings(). */
+void pipeline_scale_settings(const struct pipeline_policy *policy,
+    struct str key, struct value spec, struct scale_settings *ret);
+
+struct setting_difference { /* The first setting in which two versions differ. */
+	const char *name; /* Static; NULL if there is none. */
+	int64_t values[2]; /* Both 0 for a list. */
+};
+
+/* Returns the first setting of a target that differs. */
+struct setting_difference pipeline_compare_targets(const struct scale_settings *a,
+    const struct scale_settings *b);
+/* Returns the first setting of a circuit that differs. */
+struct setting_difference pipeline_compare_breakers(const struct breaker_settings *a,
+    const struct breaker_settings *b);
+
+/* Rollout rules (rollout_rules.c) */
+
+enum { ROLLOUT_TICKS_MIN = 3 }; /* Minimum ticks for a verdict. */
+
+/* Encodes `sums` as a value in `arena`. */
+struct value pipeline_comparison_value(struct arena *arena,
+    const struct row_rollout_comparison *sums);
+/* Returns why data.regent.rollout.deny of the active `policy`, which may be NULL, stops
+ * the rollout, in `arena`. Returns NULL if it does not. */
+const char *pipeline_check_rollout(const struct pipeline_policy *policy,
+    const struct row_rollout *rollout, int64_t tick_ns, struct arena *arena);

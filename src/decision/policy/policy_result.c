@@ -1,0 +1,568 @@
+/* Evaluates the policy's rules and converts their results into proposals and
+ * verdicts. An unusable result keeps the current state; it is never treated as
+ * 0. */
+#include "decision/policy/internal.h"
+
+#include <math.h>
+
+#include "api/row/call_settings.h"
+
+/* Running one query */
+
+/* Uses FNV-1a, which is identical on every host, unlike hash_bytes(). */
+uint64_t
+pipeline_seed(struct str key, int64_t tick_ns)
+{
+	uint64_t h = UINT64_C(0xcbf29ce484222325);
+	size_t i;
+
+	for (i = 0; i < key.len; i++)
+		h = (h ^ (unsigned char)key.p[i]) * UINT64_C(0x100000001b3);
+	return rng_mix(h ^ (uint64_t)tick_ns);
+}
+
+static void
+record_failure(struct object *object, enum err e, const struct rego_errors *errors)
+{
+	struct buf text = { 0 };
+	enum pipeline_failure failure = PIPELINE_ERROR;
+
+	if (e == ERR_LIMIT)
+		failure = PIPELINE_OUT_OF_FUEL;
+	else if (e == ERR_CANCELLED)
+		failure = PIPELINE_CANCELLED;
+	rego_errors_format(errors, &text);
+	if (text.len == 0)
+		buf_add_c(&text, err_text(e));
+	object_fail(object, failure, "%s", buf_cstr(&text));
+	buf_fini(&text);
+}
+
+static struct rego_eval
+eval_options(const struct object *object, const struct pipeline_policy *policy,
+    struct value input)
+{
+	const struct pipeline_tick *tick = object->tick;
+
+	return (struct rego_eval){ .input = input, .data = policy->data,
+		.precomputed = policy->precomputed, .now_ns = tick->tick_ns,
+		.seed = pipeline_seed(object->key, tick->tick_ns),
+		.limits = { .fuel = tick->fuel != 0 ? tick->fuel : PIPELINE_FUEL,
+		    .memory = PIPELINE_MEMORY_MAX },
+		.cancel = tick->cancel, .fuel_used = tick->fuel_used };
+}
+
+/* Evaluates one query. The result may be undefined, and is valid until the next
+ * query. Returns false after recording a failure. */
+static bool
+run_query(struct object *object, enum query query, struct value input,
+    struct value *ret)
+{
+	const struct pipeline_tick *tick = object->tick;
+	struct rego_eval eval;
+	const struct pipeline_policy *policy = object->target != NULL ?
+	    pipeline_scaling_policy(&tick->active) : tick->active.policy;
+	struct rego_errors errors = { .arena = object->scratch };
+	enum err e;
+
+	if (policy == NULL) {
+		object_fail(object, PIPELINE_NO_POLICY, tick->active.version != 0 ?
+		    "the active bundle does not compile" :
+		    "no bundle is active in the region");
+		return false;
+	}
+	eval = eval_options(object, policy, input);
+	object->query = query;
+	arena_reset(object->scratch);
+	e = rego_eval_value(policy->queries[query], &eval, object->scratch,
+	    ret, &errors);
+	if (e == OK)
+		return true;
+	record_failure(object, e, &errors);
+	return false;
+}
+
+/* Replica counts */
+
+/* Rounds `d` up to whole replicas, ignoring a floating-point excess of up to 1e-9. */
+static bool
+to_replicas(struct object *object, const char *label, double d, uint32_t *ret)
+{
+	if (!(d >= 0) || d > SCALE_REPLICAS_MAX) {
+		object_fail(object, PIPELINE_UNUSABLE,
+		    "%s is %.6g; expected 0 to %d", label, d,
+		    SCALE_REPLICAS_MAX);
+		return false;
+	}
+	*ret = (uint32_t)MAX(ceil(d - 1e-9), 0);
+	return true;
+}
+
+static bool
+read_replicas(struct object *object, const char *label, struct value v,
+    uint32_t *ret)
+{
+	if (!value_is_number(v)) {
+		object_fail(object, PIPELINE_UNUSABLE,
+		    "%s has type %s; expected a number", label, value_type_name(v));
+		return false;
+	}
+	return to_replicas(object, label, value_to_double(v), ret);
+}
+
+/* Multiple proposals */
+
+static struct str
+key_text(struct value key)
+{
+	return key.tag == VALUE_STRING ? value_str(key) : STR("?");
+}
+
+/* Returns the name of a missing expected proposal, or NULL. */
+static const char *
+expected_missing(struct object *object, struct value proposals,
+    const struct setting_expects *expects)
+{
+	size_t i;
+
+	for (i = 0; i < expects->n; i++)
+		if (value_object_get(proposals,
+			value_string(expects->rows[i])) == NULL)
+			return arena_strndup(object->arena, expects->rows[i].p,
+			    expects->rows[i].len);
+	return NULL;
+}
+
+/* Selects the highest usable proposal. The conflict guard blocks
+ * scale-in while one is unusable. */
+static struct scale_proposal
+merge_proposals(struct object *object, struct value proposals,
+    const struct scale_settings *settings)
+{
+	struct scale_proposal ret = { .outcome = POLICY_FAILED,
+		.missing = expected_missing(object, proposals,
+		    &settings->expects) };
+	struct buf parts = { 0 };
+	uint32_t i, n;
+
+	for (i = 0; i < proposals.len; i++) {
+		struct str name = key_text(proposals.pairs[i].key);
+
+		if (!read_replicas(object, "a proposal",
+		    proposals.pairs[i].val, &n)) {
+			ret.missing = arena_strndup(object->arena, name.p,
+			    MIN(name.len, (size_t)SETTING_NAME_MAX));
+			continue;
+		}
+		if (parts.len < PIPELINE_REASON_MAX)
+			buf_printf(&parts, "%s" STR_FMT " %u",
+			    parts.len == 0 ? "" : ", ", STR_ARG(name), n);
+		ret.replicas = MAX(ret.replicas, n);
+		ret.outcome = POLICY_DEFINED;
+	}
+	ret.parts = one_line(object->arena, buf_str(&parts));
+	ret.reason = object->text;
+	buf_fini(&parts);
+	return ret;
+}
+
+/* Scaling */
+
+static struct scale_proposal
+count_proposal(uint32_t replicas)
+{
+	return (struct scale_proposal){ .outcome = POLICY_DEFINED,
+		.replicas = replicas };
+}
+
+static struct scale_proposal
+failed_proposal(const struct object *object)
+{
+	return (struct scale_proposal){ .outcome = POLICY_FAILED,
+		.reason = object->text };
+}
+
+static struct scale_proposal
+evaluate_ratio(struct object *object, struct value input, uint32_t current)
+{
+	struct scale_proposal proposal = { .outcome = POLICY_DEFINED,
+		.has_ratio = true };
+	struct row_input parsed;
+	struct value v;
+
+	if (!run_query(object, QUERY_RATIO, input, &v))
+		return failed_proposal(object);
+	if (!value_defined(v)) {
+		object_fail(object, PIPELINE_UNDEFINED,
+		    "the policy returned no result");
+		return (struct scale_proposal){ .outcome = POLICY_UNDEFINED };
+	}
+	if (!value_is_number(v)) {
+		object_fail(object, PIPELINE_UNUSABLE,
+		    "ratio has type %s; expected a number", value_type_name(v));
+		return failed_proposal(object);
+	}
+	/* A ratio applied to the desired count would compound at every tick. */
+	row_input_read(input, &parsed);
+	if (!value_defined(parsed.current_replicas)) {
+		object_fail(object, PIPELINE_UNDEFINED,
+		    "a ratio needs observed replicas, and none were reported");
+		return (struct scale_proposal){ .outcome = POLICY_UNDEFINED,
+			.reason = object->text };
+	}
+	/* Only ready replicas carry the load that the ratio describes. */
+	if (value_is_number(parsed.ready_replicas) && current != 0) {
+		current = (uint32_t)MIN(MAX(value_to_double(parsed.ready_replicas), 0),
+		    (double)current);
+		if (current == 0) {
+			object_fail(object, PIPELINE_UNDEFINED,
+			    "a ratio needs ready replicas, and none is ready");
+			return (struct scale_proposal){
+				.outcome = POLICY_UNDEFINED, .reason = object->text };
+		}
+	}
+	proposal.ratio = value_to_double(v);
+	if (!to_replicas(object, "ratio times replicas",
+	    proposal.ratio * MAX(current, 1), &proposal.replicas))
+		return failed_proposal(object);
+	return proposal;
+}
+
+struct scale_proposal
+evaluate_scaling(struct object *object, struct value input,
+    const struct scale_settings *settings, uint32_t current)
+{
+	struct value v;
+	uint32_t n;
+
+	if (!run_query(object, QUERY_DESIRED, input, &v))
+		return failed_proposal(object);
+	if (value_defined(v))
+		return read_replicas(object, "desired_replicas", v, &n) ?
+		    count_proposal(n) : failed_proposal(object);
+	if (!run_query(object, QUERY_PROPOSALS, input, &v))
+		return failed_proposal(object);
+	/* A partial rule without any proposal is an empty object. */
+	if (!value_defined(v) || (v.tag == VALUE_OBJECT && v.len == 0))
+		return evaluate_ratio(object, input, current);
+	if (v.tag == VALUE_OBJECT)
+		return merge_proposals(object, v, settings);
+	object_fail(object, PIPELINE_UNUSABLE,
+	    "proposals has type %s; expected an object", value_type_name(v));
+	return failed_proposal(object);
+}
+
+/* Reasons */
+
+const char *
+evaluate_reasons(struct object *object, struct value input)
+{
+	struct buf text = { 0 };
+	const char *line;
+	struct value v;
+	uint32_t i, n = 0;
+
+	if (!run_query(object, QUERY_REASONS, input, &v))
+		return "";
+	if (v.tag == VALUE_STRING)
+		return one_line(object->arena, value_str(v));
+	if (v.tag != VALUE_SET && v.tag != VALUE_ARRAY)
+		return "";
+	for (i = 0; i < v.len && n < PIPELINE_REASONS_MAX; i++) {
+		if (v.items[i].tag != VALUE_STRING)
+			continue;
+		buf_add_c(&text, n++ == 0 ? "" : "; ");
+		buf_add_str(&text, value_str(v.items[i]));
+	}
+	line = one_line(object->arena, buf_str(&text));
+	buf_fini(&text);
+	return line;
+}
+
+/* Circuits */
+
+static enum policy_outcome
+unusable(struct object *object, const char *rule, struct value v)
+{
+	if (v.tag == VALUE_STRING)
+		object_fail(object, PIPELINE_UNUSABLE, "%s has the unsupported "
+		    "value \"%.60s\"", rule,
+		    arena_strndup(object->arena, v.text, MIN(v.len, 60)));
+	else
+		object_fail(object, PIPELINE_UNUSABLE, "%s has the unsupported "
+		    "type %s", rule,
+		    value_type_name(v));
+	return POLICY_FAILED;
+}
+
+static enum policy_outcome
+read_decision(struct object *object, struct value v, bool *ret_open)
+{
+	struct str text = v.tag == VALUE_STRING ? value_str(v) : STR("");
+
+	*ret_open = !str_eq_c(text, "allow");
+	if (str_eq_c(text, "allow") || str_eq_c(text, "deny") ||
+	    str_eq_c(text, "open_circuit"))
+		return POLICY_DEFINED;
+	return unusable(object, "decision", v);
+}
+
+static enum policy_outcome
+undefined_verdict(struct object *object)
+{
+	object_fail(object, PIPELINE_UNDEFINED, "the policy returned no result");
+	return POLICY_UNDEFINED;
+}
+
+/* Evaluates `allow` without a request. False opens the circuit, and so does
+ * undefined if `deny` is true. */
+static enum policy_outcome
+evaluate_allow(struct object *object, struct value input, bool *ret_open)
+{
+	struct value v;
+
+	if (!run_query(object, QUERY_ALLOW, input, &v))
+		return POLICY_FAILED;
+	if (value_defined(v)) {
+		*ret_open = v.tag == VALUE_FALSE;
+		return value_is_bool(v) ? POLICY_DEFINED :
+		    unusable(object, "allow", v);
+	}
+	if (!run_query(object, QUERY_DENY, input, &v))
+		return POLICY_FAILED;
+	*ret_open = true;
+	return v.tag == VALUE_TRUE ? POLICY_DEFINED : undefined_verdict(object);
+}
+
+/* Evaluates `decision`, then `open`. It falls back to `allow` only if neither
+ * rule exists. Otherwise `allow` may be meant for requests, and would open the
+ * circuit of a healthy service. */
+static enum policy_outcome
+evaluate_open(struct object *object, struct value input, bool *ret_open)
+{
+	struct value v;
+
+	if (!run_query(object, QUERY_DECISION, input, &v))
+		return POLICY_FAILED;
+	if (value_defined(v))
+		return read_decision(object, v, ret_open);
+	if (!run_query(object, QUERY_OPEN, input, &v))
+		return POLICY_FAILED;
+	if (!value_defined(v) && !object->tick->active.policy->has_open_rule)
+		return evaluate_allow(object, input, ret_open);
+	if (!value_defined(v))
+		return undefined_verdict(object);
+	*ret_open = v.tag == VALUE_TRUE;
+	return value_is_bool(v) ? POLICY_DEFINED : unusable(object, "open", v);
+}
+
+static enum policy_outcome
+read_admit(struct object *object, struct value v, struct breaker_verdict *ret)
+{
+	if (!value_is_number(v))
+		return unusable(object, "admit", v);
+	ret->admit = value_to_double(v);
+	ret->has_admit = !object->all_or_none;
+	ret->open = ret->admit < (object->all_or_none ? 0.5 : 1);
+	if (ret->admit >= 0 && ret->admit <= 1)
+		return POLICY_DEFINED;
+	object_fail(object, PIPELINE_UNUSABLE,
+	    "admit is %.6g; expected 0 to 1", ret->admit);
+	return POLICY_FAILED;
+}
+
+/* Returns true if a rule of the bundle gives the verdict. */
+static bool
+uses_rego(const struct object *object)
+{
+	const struct pipeline_active *active = &object->tick->active;
+
+	return object->error_percent == 0 &&
+	    (active->policy == NULL ? active->version != 0 : active->policy->has_circuits);
+}
+
+/* The built-in circuit policy: `error_percent`, or else the thresholds of the policy
+ * library. It always sets the deciding comparison. */
+static enum policy_outcome
+evaluate_default(struct object *object, struct value input, bool *ret_open,
+    struct rego_comparison *cause)
+{
+	bool custom = object->error_percent != 0;
+	struct row_input parsed;
+	struct row_metrics metrics;
+
+	row_input_read(input, &parsed);
+	row_metrics_read(parsed.metrics, &metrics);
+	*cause = (struct rego_comparison){ STR("error_rate"), 0,
+		custom ? (double)object->error_percent / 100 : 0.1 };
+	if (!value_is_number(metrics.error_rate))
+		return undefined_verdict(object);
+	cause->value = value_to_double(metrics.error_rate);
+	*ret_open = custom ? cause->value > cause->threshold : cause->value >= cause->threshold;
+	if (!*ret_open && !object->errors_only && value_is_number(metrics.slow_rate) &&
+	    value_to_double(metrics.slow_rate) >= 0.5) {
+		*cause = (struct rego_comparison){ STR("slow_rate"),
+			value_to_double(metrics.slow_rate), 0.5 };
+		*ret_open = true;
+	}
+	return POLICY_DEFINED;
+}
+
+enum policy_outcome
+evaluate_circuit_policy(struct object *object, struct value input,
+    struct breaker_verdict *ret)
+{
+	const struct pipeline_policy *policy = object->tick->active.policy;
+	struct value v = VALUE_UNDEF;
+	struct rego_comparison cause;
+
+	*ret = (struct breaker_verdict){ .open = false };
+	if (!uses_rego(object))
+		return evaluate_default(object, input, &ret->open, &cause);
+	if (policy != NULL && policy->has_admit_rule &&
+	    !run_query(object, QUERY_ADMIT, input, &v))
+		return POLICY_FAILED;
+	return value_defined(v) ? read_admit(object, v, ret) :
+	    evaluate_open(object, input, &ret->open);
+}
+
+/* Appends the relation that holds between the numbers, so that a failed or negated
+ * condition also reads as a true statement. */
+static void
+add_comparison(const struct rego_comparison *c, struct buf *out)
+{
+	bool is_field = str_find(c->name, STR("."), 0) < 0;
+	bool is_ratio = str_eq_c(c->name, "error_rate") || str_eq_c(c->name, "slow_rate") ||
+	    str_eq_c(c->name, "overload_rate") || str_eq_c(c->name, "retry_rate") ||
+	    str_eq_c(c->name, "coverage");
+	bool is_ms = is_field && str_ends_with(c->name, STR("_ms"));
+	const char *unit = is_ratio ? "%" : is_ms ? " ms" : "";
+	double scale = is_ratio ? 100 : 1, value = c->value * scale;
+	double threshold = c->threshold * scale;
+	int digits = fabs(value) < 999 ? 3 : 7;
+
+	/* Rounding must not make the value look equal to the threshold. */
+	if (fabs(value - threshold) < 0.01 * fabs(value))
+		digits = 7;
+	else if (digits == 7)
+		value = round(value);
+	for (size_t i = 0; i < c->name.len - (is_ms ? 3 : 0); i++)
+		buf_add_byte(out, is_field && c->name.p[i] == '_' ? ' ' : c->name.p[i]);
+	buf_printf(out, " %.*g%s %s %.7g%s", digits, value, unit,
+	    c->value > c->threshold ? ">" : c->value < c->threshold ? "<" : "=", threshold, unit);
+}
+
+enum { COMPARISONS_MAX = 3 };
+
+/* Finds the comparisons that decide the verdict, and returns their number. Without
+ * any, found[0] is that of the built-in policy. */
+static size_t
+find_comparisons(const struct object *object, struct value input,
+    struct rego_comparison found[COMPARISONS_MAX])
+{
+	const struct pipeline_policy *policy = object->tick->active.policy;
+	size_t n = !uses_rego(object);
+	struct object scratch = *object;
+	struct breaker_verdict verdict;
+
+	IGNORE_RESULT(evaluate_default(&scratch, input, &verdict.open, &found[0]));
+	/* The last rule that an evaluation reads gives the verdict. */
+	if (n == 0 && evaluate_circuit_policy(&scratch, input, &verdict) == POLICY_DEFINED) {
+		struct rego_eval eval = eval_options(object, policy, input);
+
+		n = rego_explain_comparisons(policy->queries[scratch.query], &eval, found,
+		    COMPARISONS_MAX);
+	}
+	return n;
+}
+
+/* Sets each rate to 100% in turn, and looks at what the policy compares it with. */
+struct value
+evaluate_circuit_thresholds(const struct object *object, struct value input)
+{
+	static const char *const names[] = { "error_rate", "slow_rate" };
+	struct value thresholds = value_object_from(NULL, 0);
+	struct rego_comparison found[COMPARISONS_MAX];
+	struct arena *arena = object->arena;
+	struct row_input parsed;
+
+	row_input_read(input, &parsed);
+	for (size_t i = 0; i < ARRAY_LEN(names); i++) {
+		struct value rates = OBJECT(arena, { names[0], value_int(i == 0) },
+		    { names[1], value_int(i == 1) });
+		size_t n = find_comparisons(object, ROW_REWRITE(arena, input, input,
+		    .metrics = metrics_with(arena, parsed.metrics, rates)), found);
+
+		while (n-- > 0)
+			if (str_eq_c(found[n].name, names[i]) && isfinite(found[n].threshold))
+				thresholds = value_object_with(arena, thresholds,
+				    value_string_c(names[i]),
+				    metric_round(arena, found[n].threshold));
+	}
+	return thresholds;
+}
+
+const char *
+evaluate_circuit_cause(const struct object *object, struct value input, const char *detail)
+{
+	struct rego_comparison found[COMPARISONS_MAX];
+	size_t n = find_comparisons(object, input, found);
+	struct row_input parsed;
+	struct buf text = { 0 };
+	const char *line;
+
+	if (n == 0)
+		buf_printf(&text, "policy verdict at %s rate %.3g%%",
+		    str_eq_c(found[0].name, "slow_rate") ? "slow" : "error", 100 * found[0].value);
+	for (size_t i = 0; i < n; i++) {
+		buf_add_c(&text, i == 0 ? "" : " and ");
+		add_comparison(&found[i], &text);
+	}
+	row_input_read(input, &parsed);
+	buf_printf(&text, " (%llu calls in %llu s%s)", (unsigned long long)parsed.window.samples,
+	    (unsigned long long)parsed.window.seconds, detail);
+	line = one_line(object->arena, buf_str(&text));
+	buf_fini(&text);
+	return line;
+}
+
+/* Prefixes `text` with the location of the first `settings` rule. */
+static const char *
+locate_settings_error(const struct object *object, const char *text)
+{
+	const struct pipeline_policy *policy = object->tick->active.policy;
+
+	for (size_t i = 0; policy->circuit != NULL && i < rego_policy_n_rules(policy->rego); i++) {
+		struct rego_rule_info rule = rego_policy_rule(policy->rego, i);
+		const struct ast_term *name =
+		    rego_policy_rule_ast(policy->rego, i)->head.ref->list.items[0];
+
+		if (strcmp(rule.package, policy->circuit) == 0 && name->kind == TERM_VAR &&
+		    str_eq_c(name->var, "settings"))
+			return arena_printf(object->arena, "%s:%u: %s", rule.file, rule.row, text);
+	}
+	return text;
+}
+
+const char *
+evaluate_call_settings(const struct object *object, struct value input,
+    struct value *ret)
+{
+	struct object scratch = *object;
+	struct call_settings settings;
+	struct diag cause = { 0 };
+	struct value v = VALUE_UNDEF;
+
+	scratch.failure = PIPELINE_OK;
+	if (object->tick->active.policy != NULL &&
+	    !run_query(&scratch, QUERY_SETTINGS, input, &v))
+		return scratch.text;
+	if (call_settings_parse(v, &settings, &cause) != OK) {
+		utf8_sanitize(cause.text);
+		return one_line(object->arena,
+		    str_from_c(locate_settings_error(object, cause.text)));
+	}
+	*ret = !value_defined(v) ? v : value_to_json_value(object->arena,
+	    value_copy(object->arena, v));
+	return NULL;
+}

@@ -1,0 +1,193 @@
+/* The inputs and the result of one tick, for targets and circuits alike. */
+#pragma once
+
+#include "decision/policy/policy.h"
+
+struct pipeline_shadow;
+
+/* The tick schedule */
+
+/* Finds the next tick after `last_ns`. Ticks are multiples of `period_ns` since
+ * the epoch, and are ready PIPELINE_LATE_S after their time. With `last_ns` 0
+ * it returns the newest tick. Ticks missed by more than PIPELINE_MISSED_S are
+ * skipped. Returns false if no tick is ready at `now_ns`. */
+bool pipeline_next_tick(int64_t period_ns, int64_t last_ns, int64_t now_ns,
+    int64_t *ret_tick_ns);
+
+/* Evaluating one tick */
+
+/* The name of the metric, or query, that gives calls per second. */
+#define PIPELINE_RATE "request_rate"
+#define PIPELINE_RATE_BEFORE PIPELINE_RATE " a minute before"
+/* In a backtest's query results, the recorded values of the target's samples. */
+#define PIPELINE_SAMPLED "latest samples"
+
+/* The inputs that all objects of a region share at one tick. Create it with
+ * pipeline_tick_init(). All pointers are borrowed. */
+struct pipeline_tick {
+	int64_t tick_ns; /* The nominal time, a multiple of the period. */
+	int64_t period_ns;
+	/* No scale-in happens and no circuit opens until the windows are complete. */
+	const struct window_store *windows;
+	struct pipeline_active active;
+	/* Set by pipeline_tick_circuits(): all circuit rows by key, and the
+	 * circuits that were open in the last hour by protected service.
+	 * Undefined if circuits are unknown. */
+	struct value circuits, by_service;
+	/* Prometheus results as of the tick: {target key: {name: number, null if
+	 * empty, or an error message}}, one error message for all targets, or
+	 * undefined without queries. PIPELINE_RATE_BEFORE, which is
+	 * not a valid query name, holds the request rate of a minute earlier. */
+	struct value queried;
+	const atomic_bool *cancel; /* Setting it stops evaluations; may be NULL. */
+	/* An optional arena that is reused for each object. */
+	struct arena *scratch;
+	uint64_t *fuel_used; /* Accumulates the fuel spent; may be NULL. */
+	uint64_t fuel; /* Limit per evaluation; 0 = PIPELINE_FUEL. */
+	bool explain; /* Compute the result's explanation. */
+	struct pipeline_shadow *shadow; /* The target's shadow evaluation, or NULL. */
+	struct row_allowance allowance; /* Known if the target's group limits it. */
+	/* Store anomaly baselines. It requires that all members support them. */
+	bool store_baselines;
+	bool learn; /* Forecasters learn from this tick, rather than only predict. */
+	/* This is an event between ticks, and `tick_ns` is the current time. A trip can only open
+	 * a circuit, and a surge can only add replicas. Any other result has no row. */
+	bool is_event;
+	struct value recorded_forecast; /* input.forecast in a replay, or undefined. */
+};
+
+/* Returns a tick with defaults for the other fields. `active` may be NULL. */
+struct pipeline_tick pipeline_tick_init(const struct window_store *windows,
+    int64_t tick_ns, int64_t period_ns, const struct pipeline_active *active);
+
+/* The outcome of an evaluation. The names are also values of a metric label. */
+enum pipeline_failure {
+	PIPELINE_OK,
+	PIPELINE_NOT_EVALUATED, /* The circuit is idle or not closed. */
+	PIPELINE_NO_POLICY,
+	PIPELINE_UNDEFINED,
+	PIPELINE_ERROR, /* The policy raised an error. */
+	PIPELINE_OUT_OF_FUEL, /* A fuel, memory or depth limit was exceeded. */
+	PIPELINE_CANCELLED,
+	PIPELINE_UNUSABLE, /* A string, a negative number, 1e300... */
+	PIPELINE_BAD_SPEC, /* The spec's settings are invalid. */
+	PIPELINE_BAD_MEMORY, /* The stored state has an unknown format. */
+};
+
+/* Returns the static label value for `failure`. */
+const char *pipeline_failure_name(enum pipeline_failure failure);
+
+/* A target's claim on the budget of its group (group_budget.h), in replicas. */
+struct group_claim {
+	bool known;
+	uint32_t floor; /* The group cannot reduce the target below this. */
+	uint32_t wanted; /* The count that the other guards allow. */
+	uint32_t held; /* Requested or existing before the tick. */
+};
+
+/* What defines the needed capacity. The values are stored in rollups. */
+enum observe_goal {
+	OBSERVE_GOAL_NONE,
+	OBSERVE_GOAL_METRICS, /* The target values of the spec's `metrics`. */
+	OBSERVE_GOAL_CPU, /* The default CPU utilization. */
+	OBSERVE_GOAL_LATENCY, /* The load that a replica is known to serve well. */
+};
+
+/* A target in observe mode just before a tick, for decision/report. */
+struct observe_sample {
+	bool known;
+	bool is_gap; /* The sizes cannot be compared, and only `reason` is valid. */
+	const char *reason; /* For the gap, or for Regent's size. */
+	uint32_t actual, regent; /* The replicas that each autoscaler has asked for. */
+	bool is_limited; /* A guard holds Regent's size below its proposal. */
+	bool ready_known;
+	uint32_t ready; /* All existing replicas, unless `ready_known`. */
+	enum observe_goal goal;
+	/* The replicas that the goal needs: by totals, and by averages for each
+	 * replica that was ready in the last `window_s`. */
+	double need, need_per_ready;
+	int64_t window_s;
+};
+
+struct target_summary { /* The parts of a spec that the health model needs. */
+	uint32_t min, max;
+	double slo_ms; /* 0 without an SLO. */
+	int64_t changed_s; /* Unix time of the latest change by a user. */
+	bool enforcing;
+	bool namespace_assigned; /* As in the row. */
+	bool self_tuning; /* The forecast is the only thing that sizes it. */
+	bool needs_metrics; /* Neither a schedule nor the policy alone sets its size. */
+	bool overridden; /* By an operator, or paused in the spec. */
+};
+
+struct pipeline_result {
+	/* One row of a decide command (storage/state/decision_args.def), or undefined if
+	 * nothing changed. A quiet row updates only guard state, status and
+	 * baseline. */
+	struct value row;
+	bool memory_only;
+	enum pipeline_failure failure;
+	const char *text; /* Describes the failure, or "". */
+	/* The remaining fields serve metrics and explanations. */
+	struct decision_evidence evidence;
+	uint64_t calls, errors; /* That agents reported in the window. */
+	bool has_source_error; /* A query or a metrics API returned an error. */
+	struct target_summary spec;
+	/* The ID of the target's actuator, its labels while no agent has the lease, or
+	 * undefined. */
+	struct value actuator;
+	uint32_t proposed, desired; /* For targets. */
+	uint32_t before; /* The desired count before the tick. */
+	enum row_size size; /* The basis of `desired`. */
+	bool stuck;
+	bool budget_unmet; /* The forecaster cannot meet the SLO's budget. */
+	bool capped; /* One agent's report outweighed all others and was capped. */
+	const char *guard; /* The guard that limited the count, or "". */
+	bool grouped; /* The target belongs to a group. */
+	struct group_claim claim;
+	bool frozen; /* An open circuit blocks scale-in. */
+	/* Descriptions of an anomaly and of a divergent candidate version, or NULL. */
+	const char *anomaly, *candidate_divergence;
+	bool compared; /* Another autoscaler was observed. */
+	double agreement; /* Fraction of the time in agreement with it. */
+	struct observe_sample sample;
+	struct value input; /* A target's policy input; otherwise undefined. */
+	struct value sampled; /* Values of the samples by name, or undefined. */
+	const char *const *trace; /* A target's trace, also if no decision is recorded. */
+	size_t n_trace;
+	enum row_state state; /* For circuits. */
+	enum breaker_mode mode;
+	uint64_t permits, permits_used; /* While half-open. */
+	bool opened; /* The circuit opened at this tick. */
+	int64_t quiet_until_s; /* For pipeline_circuit_is_quiet(); 0 if it is in use. */
+	enum pipeline_transition {
+		TRANSITION_NONE,
+		TRANSITION_REPEATED, /* One more round of probes in the same outage. */
+		TRANSITION_PROGRESS,
+		TRANSITION_TRIP, /* A breaker left the closed state. */
+	} transition;
+	bool in_incident;
+	int64_t incident_ns; /* Its duration; 0 at the tick that begins it. */
+	/* Why the circuit did not open: "evidence", "quorum", "failed",
+	 * "no_help" or "". */
+	const char *limited_by;
+	/* Describes shedding that was found ineffective at this tick, or NULL. */
+	const char *shedding_ineffective;
+	/* Why the policy's call settings are not delivered, or NULL. */
+	const char *settings_error;
+	/* With `explain`, for a circuit: {state: the effective state, why: one
+	 * line per zone, input: the policy's current input, thresholds: by metric}.
+	 * For a target: {reason, limit, limit_until}. Otherwise undefined. */
+	struct value explanation;
+};
+
+/* Copies a result into `arena`, so that the original arena can be reused.
+ * Without `whole_input`, only the input's metrics, short window and forecast are kept. */
+void pipeline_result_copy(struct pipeline_result *result, bool whole_input,
+    struct arena *arena);
+
+/* Returns the key under which a target's traffic is reported:
+ * REGION/NAMESPACE/service/SERVICE in `arena` if `service` is set, and
+ * otherwise `key`. */
+struct str pipeline_metric_key(struct arena *arena, struct str key,
+    struct str service);

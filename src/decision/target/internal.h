@@ -1,0 +1,156 @@
+/* Internal interfaces of a target's decision. Unless stated otherwise, results are
+ * allocated in the object's arena. */
+#pragma once
+
+#include "decision/policy/internal.h"
+#include "decision/target/target.h"
+
+/* Targets (target.c) */
+
+struct target_sample { /* A metric from Kubernetes. */
+	struct str name;
+	enum metric_from source;
+	bool expected; /* The spec names it. */
+	bool is_mean; /* It is an average over pods. */
+	struct value value; /* Null if it is missing. */
+	const char *error; /* Why it is missing, or NULL. */
+	int64_t age_s; /* Negative if unknown. */
+	bool has_replicas;
+	uint32_t replicas; /* The result of the HPA's formula. */
+};
+struct target_ctx { /* The context of one target at one tick. */
+	struct object object;
+	struct scale_settings settings;
+	/* These are large, so they are not embedded and not zeroed. */
+	struct scale_memory *memory;
+	struct target_windows *windows;
+	struct value input; /* The policy's input. */
+	struct row_input parsed; /* `input`, parsed by target_parsed_input(). */
+	struct scale_input in; /* The guards' input. */
+	enum row_size size; /* The basis of the desired count. */
+	bool adopted; /* The observed size replaced the stored count. */
+	uint64_t takeover; /* These are from the last valid pipeline_observed. */
+	bool yielded, rolling;
+	struct row_status before; /* Status at the previous tick. */
+	/* Results of target_detect_anomaly(): descriptions of an anomaly and of
+	 * a divergent candidate, or NULL; and the baseline if it changed. */
+	const char *anomaly, *candidate_divergence;
+	struct value baseline;
+	bool has_query_error;
+	struct value queried; /* Query results and samples by name, or undefined. */
+	struct value raw_samples; /* By name; undefined without Kubernetes and plugins. */
+	VEC(struct target_sample) samples;
+	struct value sampled; /* Their values by name, or undefined. */
+	struct value measured_cpu; /* cpu_avg before its correction, if any. */
+	double load; /* Factor for per-replica metrics in a backtest; 0 = none. */
+};
+/* Fills the guards' input from the spec, the settings and the tick. */
+void target_begin(struct target_ctx *target, uint32_t desired);
+/* Adds input.forecast to `input`. `forecaster` may be NULL. */
+void target_add_forecast(struct target_ctx *target, struct forecaster *forecaster);
+/* Evaluates the policy on `input` and runs the guards. */
+void target_decide(struct target_ctx *target, struct scale_decision *ret);
+/* Returns the parsed input. It is parsed on first use, since few ticks need it. */
+const struct row_input *target_parsed_input(struct target_ctx *target);
+/* Describes the input's missing agents in the guards' evidence. */
+void target_note_missing_agents(struct target_ctx *target);
+/* Evaluates the shadow version on the same input. `previous` is the guard state
+ * before the decision. */
+void target_evaluate_shadow(const struct target_ctx *target,
+    const struct scale_memory *previous, const struct scale_decision *decision,
+    struct pipeline_shadow *shadow);
+/* Compares `desired` with the baseline and the shadow version, and updates the
+ * baseline. */
+void target_detect_anomaly(struct target_ctx *target, uint32_t desired);
+/* Samples a target in observe mode, after the guards have made `decision`.
+ * Advances `own`, which may be NULL. */
+struct observe_sample target_observe_sample(struct target_ctx *target,
+    const struct scale_decision *decision, struct own_size *own);
+/* Implements scale_input.signal; `ctx` is a struct target_ctx. */
+bool target_signal(void *ctx, size_t i, struct str *ret_name);
+/* Returns `input` with the target's first `n` signals at zero in both windows. */
+struct value target_zero_signals(struct target_ctx *target, struct value input,
+    size_t n);
+
+/* Emulation of the HPA (hpa_emulation.c) */
+
+/* Returns the setting `emulate`, or SCALE_EMULATE_OFF unless the policy uses only the
+ * HPA's formula. */
+enum scale_emulation target_emulation(const struct target_ctx *target);
+/* Returns `replicas` with the HPA's result for each query among the spec's `metrics`. */
+struct value target_with_query_replicas(const struct target_ctx *target, struct value replicas);
+/* Restricts the guards' input to what the HPA would use. */
+void target_emulate_hpa(struct target_ctx *target);
+
+/* Groups (group_budget.c) */
+
+/* Returns the claim of a target whose guards arrived at `wanted` replicas. */
+struct group_claim target_group_claim(const struct target_ctx *target,
+    uint32_t wanted);
+/* Passes the tick's allowance, if there is one, to the guards. */
+void target_apply_allowance(struct target_ctx *target);
+/* Encodes `allowance`. Returns undefined if it is not known. */
+struct value allowance_value(struct arena *arena,
+    const struct row_allowance *allowance);
+
+/* Establishing a target's size (target_size.c) */
+
+/* Fills the guards' replica counts from the report, if it is fresh. */
+void target_read_observation(struct target_ctx *target,
+    const struct pipeline_observed *observed);
+/* Determines the basis of the stored count, and replaces an unconfirmed count
+ * with the observed one, which was reported at `reported_ns`. */
+void target_size_begin(struct target_ctx *target, int64_t reported_ns);
+/* Starts the guards from the proposal if the target has no usable count. */
+void target_size_propose(struct target_ctx *target);
+/* Makes the count usable if the decision gave it a basis. */
+void target_size_end(struct target_ctx *target,
+    const struct scale_decision *decision);
+/* Returns true if a target has an unexpired override besides any emergency stop. */
+bool target_has_own_override(const struct object *object);
+/* Returns the `activation` of the request rate, or 0. */
+double rate_activation(const struct row_target_spec *spec);
+
+/* Samples from Kubernetes (samples.c) */
+
+/* Decodes pipeline_observed.samples into `arena`. Returns undefined if there are none. */
+struct value samples_decode(struct arena *arena, struct str bytes);
+/* Decodes the samples, and removes from the windows each metric that has another source. */
+void target_select_sources(struct target_ctx *target, const struct pipeline_observed *observed);
+/* Reads the samples, and adds them to the query results and the evidence. */
+void target_read_samples(struct target_ctx *target, const struct pipeline_observed *observed);
+/* Returns `input` with `hpa_replicas`. `means_only` keeps only the counts that would be
+ * the same at any size of the target. */
+struct value target_with_hpa_replicas(const struct target_ctx *target, struct value input,
+    bool means_only);
+
+/* Missing and late metrics (metric_status.c, metric_delay.c) */
+
+/* Adds `metric_status` to the input, and describes the expected metrics that are
+ * stale or missing in the guards' evidence. */
+void target_add_metric_status(struct target_ctx *target);
+/* Records the target's size, and converts late CPU utilization to that size: in
+ * the windows, or in the returned copy of the query results `queried`. Call it
+ * before the input is built. */
+struct value target_compensate_delay(struct target_ctx *target,
+    struct value queried);
+
+struct query_timing {
+	int64_t offset_s; /* The query looks back by this time. */
+	int64_t range_s; /* It is a rate over this time; 0 = not a rate. */
+	int64_t delay_s; /* A change shows fully in its result within this time. */
+};
+/* Estimates the timing of a PromQL query from its text. */
+struct query_timing query_timing(struct value query);
+
+/* Circuits that affect a target (scale_in_freeze.c) */
+
+/* Describes the circuit that blocks scale-in of the target, and the open circuit
+ * of a dependency. Each result is NULL if there is none. */
+void freeze_find(const struct object *object,
+    const struct scale_settings *settings, const char **ret_in,
+    const char **ret_out);
+
+/* Returns the relevant fields of the circuits that affect the target, as an
+ * array for pipeline_tick_circuits(). */
+struct value related_circuits(const struct object *object);

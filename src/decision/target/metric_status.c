@@ -1,0 +1,340 @@
+/* Determines the age, source and state of each metric of a target, and which of
+ * the expected metrics are stale or missing.
+ *
+ * A metric is expected if the spec names it, or if agents reported it within
+ * missing_metric_timeout. The guard state records which built-in metrics were
+ * reported, so a restart or a leader change does not forget them. That record
+ * changes only when a metric appears or disappears. */
+#include "api/wire/sample.h"
+#include "decision/target/internal.h"
+
+enum {
+	/* A level such as CPU stays valid for at least this long. Counts do
+	 * not, because each unreported second lowers their rate. */
+	LEVEL_VALID_S = 15,
+	STATUS_MAX = 9 + SPEC_METRICS_MAX + SPEC_SOURCES_MAX + METRIC_GAUGES_MAX,
+};
+
+enum metric_state { STATE_FRESH, STATE_STALE, STATE_MISSING };
+static const char *const state_names[] = { "fresh", "stale", "missing" };
+
+static const struct builtin {
+	const char *name;
+	enum metric_measure measure;
+	bool needs_calls; /* It has no value while the target is idle. */
+	bool primary; /* It represents its measure. */
+	bool optional; /* It refines the forecast, which also works without it. */
+} builtins[] = {
+	{ "cpu_avg", MEASURE_CPU, false, true },
+	{ "error_rate", MEASURE_CALLS, true, false },
+	{ "mean_latency_ms", MEASURE_LATENCY, true, false, true },
+	{ "memory_avg", MEASURE_MEMORY, false, true },
+	{ "p99_latency_ms", MEASURE_LATENCY, true, true },
+	{ "rejected_rate", MEASURE_CALLS, true, false },
+	{ "request_rate", MEASURE_CALLS, false, true },
+	{ "scrape_duration_ms", MEASURE_LATENCY, false, false, true },
+	{ "slow_rate", MEASURE_CALLS, true, false },
+};
+
+struct status {
+	enum metric_state state;
+	int64_t age_s; /* Negative if unknown. */
+	unsigned sources; /* Bit mask of metric_source values. */
+	struct str error; /* Why it is missing, if that is known. */
+	const char *api; /* The source of a sample, or NULL. */
+};
+
+struct survey {
+	struct target_ctx *d;
+	struct value metrics, queries;
+	struct window_freshness freshness;
+	bool idle; /* The request rate is known to be zero. */
+	bool at_zero; /* No replica exists that could report. */
+	bool may_use_resources; /* The spec does not list all that the policy needs. */
+	bool has_fresh; /* Some metric is fresh. */
+	struct value_pair *pairs; /* The members of input.metric_status. */
+	size_t n;
+	struct buf unusable; /* Describes the stale and missing metrics. */
+};
+
+/* Describing one metric */
+
+static struct value
+sources_value(struct arena *arena, unsigned sources)
+{
+	const char *text = NULL;
+
+	for (unsigned i = 0; sources >> i != 0; i++)
+		if ((sources >> i & 1) != 0)
+			text = text == NULL ? metric_source_name(i) :
+			    arena_printf(arena, "%s,%s", text, metric_source_name(i));
+	return text == NULL ? VALUE_UNDEF : value_string_c(text);
+}
+
+static void
+add_status(struct survey *s, struct str name, struct status status, bool expected)
+{
+	struct arena *arena = s->d->object.arena;
+	struct value source = status.api != NULL ? value_string_c(status.api) :
+	    sources_value(arena, status.sources);
+
+	if ((status.state == STATE_MISSING && !expected && status.api == NULL) ||
+	    s->n == STATUS_MAX)
+		return;
+	s->pairs[s->n++] = (struct value_pair){ value_string(name), OBJECT(arena,
+	    { "age_s", status.age_s < 0 ? VALUE_UNDEF : value_int(status.age_s) },
+	    { "error", row_text(status.error) },
+	    { "measured", str_eq_c(name, "cpu_avg") ? s->d->measured_cpu : VALUE_UNDEF },
+	    { "source", source },
+	    { "state", value_string_c(state_names[status.state]) }) };
+	s->has_fresh |= status.state == STATE_FRESH;
+	if (status.state == STATE_FRESH || !expected)
+		return;
+	/* The text has no age, so that it stays the same during an outage. */
+	buf_printf(&s->unusable, "%s" STR_FMT, s->unusable.len == 0 ? "" : ", ",
+	    STR_ARG(name));
+	if (value_defined(source))
+		buf_printf(&s->unusable, " from " STR_FMT, STR_ARG(value_str(source)));
+	buf_printf(&s->unusable, " is %s", state_names[status.state]);
+	if (status.error.len != 0)
+		buf_printf(&s->unusable, " (" STR_FMT ")", STR_ARG(status.error));
+	s->d->in.evidence.n_missing_metrics++;
+	s->d->in.evidence.lacks_query_result |= status.sources == 1u << METRIC_SOURCE_PROMQL;
+}
+
+static bool
+has_member(struct value object, struct str name)
+{
+	return object.tag == VALUE_OBJECT &&
+	    value_object_get(object, value_string(name)) != NULL;
+}
+
+/* Returns the status of a metric that agents report. It is stale once two of its
+ * sampling intervals and `min_valid_s` have passed without a sample. */
+static struct status
+reported_status(const struct survey *s, struct str name,
+    const struct metric_freshness *sample, int64_t min_valid_s)
+{
+	struct status status = { .age_s = -1, .sources = sample->sources };
+
+	if (sample->sample_s != 0)
+		status.age_s = object_tick_s(&s->d->object) - 1 - sample->sample_s;
+	if (!has_member(s->metrics, name))
+		status.state = STATE_MISSING;
+	else if (status.age_s > MAX(2 * (int64_t)sample->interval_s, min_valid_s))
+		status.state = STATE_STALE;
+	return status;
+}
+
+/* Built-in metrics */
+
+static const struct builtin *
+find_builtin(struct str name)
+{
+	for (size_t i = 0; i < ARRAY_LEN(builtins); i++)
+		if (str_eq_c(name, builtins[i].name))
+			return &builtins[i];
+	return NULL;
+}
+
+/* Returns true if there is nothing that the metric could measure. */
+static bool
+is_excused(const struct survey *s, const struct builtin *builtin)
+{
+	return builtin != NULL && (builtin->optional || s->at_zero ||
+	    (builtin->needs_calls && s->idle));
+}
+
+static bool
+is_in_spec(const struct survey *s, const struct builtin *builtin)
+{
+	struct value list = s->d->object.target->spec.metrics;
+	struct metric_entry entry;
+
+	for (uint32_t i = 0; list.tag == VALUE_ARRAY && i < list.len; i++) {
+		metric_entry_read(list.items[i], &entry);
+		if (str_eq_c(metric_entry_name(s->d->object.arena, &entry), builtin->name))
+			return true;
+	}
+	return false;
+}
+
+/* Updates the record of a measure, and returns true if it is still expected. The
+ * last metrics of a target do not expire, since no evidence would be left. */
+static bool
+was_reported(struct survey *s, enum metric_measure measure, struct status *status)
+{
+	int64_t *last_s = &s->d->memory->reported_s[measure];
+	int64_t now_s = object_tick_s(&s->d->object);
+	int64_t expiry_s = s->d->settings.missing_metric_s;
+
+	if (status->state != STATE_MISSING)
+		*last_s = SCALE_REPORTED_NOW;
+	if (status->state != STATE_MISSING || *last_s == 0)
+		return *last_s != 0;
+	if (*last_s == SCALE_REPORTED_NOW)
+		*last_s = now_s - 1 - MAX(status->age_s, (int64_t)0);
+	if (status->age_s < 0)
+		status->age_s = MAX(now_s - 1 - *last_s, (int64_t)0);
+	if (expiry_s == 0 || (s->has_fresh && status->age_s >= expiry_s))
+		*last_s = 0;
+	return *last_s != 0;
+}
+
+static void
+add_builtin(struct survey *s, const struct builtin *builtin)
+{
+	struct str name = str_from_c(builtin->name);
+	int64_t *last_s = &s->d->memory->reported_s[builtin->measure];
+	const struct metric_freshness *sample = &s->freshness.measures[builtin->measure];
+	struct status status = reported_status(s, name, sample,
+	    builtin->measure == MEASURE_CALLS ? 0 : LEVEL_VALID_S);
+	bool queried = has_member(s->queries, name), expected = false;
+	/* After a restart, restored blocks show zero calls even if nothing counts them. */
+	bool is_unproven = builtin->measure == MEASURE_CALLS && s->idle && sample->sample_s == 0 &&
+	    *last_s == 0;
+
+	/* Latencies are as sparse as the calls, so their age proves nothing. */
+	if (builtin->measure == MEASURE_LATENCY && status.state == STATE_STALE)
+		status.state = STATE_FRESH;
+	if (builtin->primary && (queried || s->at_zero))
+		*last_s = 0;
+	if (queried || has_member(s->d->sampled, name))
+		return;
+	if (!is_excused(s, builtin) && !is_unproven)
+		expected = builtin->primary && s->d->in.emulate == SCALE_EMULATE_OFF &&
+		    was_reported(s, builtin->measure, &status);
+	if (status.state != STATE_FRESH && !is_excused(s, builtin))
+		expected |= is_in_spec(s, builtin);
+	add_status(s, name, status, expected);
+}
+
+/* Adds the built-in metrics that are present, or those that are absent. */
+static void
+add_builtins(struct survey *s, bool present)
+{
+	for (size_t i = 0; i < ARRAY_LEN(builtins); i++)
+		if (has_member(s->metrics, str_from_c(builtins[i].name)) == present)
+			add_builtin(s, &builtins[i]);
+}
+
+/* Queries and custom gauges */
+
+static void
+add_queries(struct survey *s)
+{
+	struct value results = object_query_results(&s->d->object);
+
+	for (uint32_t i = 0; s->queries.tag == VALUE_OBJECT && i < s->queries.len; i++) {
+		struct str name = value_str(s->queries.pairs[i].key);
+		struct status status = { .state = STATE_MISSING, .age_s = -1,
+			.sources = 1u << METRIC_SOURCE_PROMQL };
+		struct value result = results.tag == VALUE_STRING ? results :
+		    value_get(results, value_string(name));
+		bool expected = !is_excused(s, find_builtin(name));
+
+		if (has_member(s->metrics, name)) {
+			status.state = STATE_FRESH;
+			status.age_s = query_timing(s->queries.pairs[i].val).offset_s;
+		} else if (!expected) {
+			s->d->in.evidence.failed_queries--;
+		} else if (result.tag == VALUE_STRING) {
+			status.error = value_str(result);
+			s->d->has_query_error = true;
+			s->d->in.evidence.n_query_errors++;
+		}
+		/* An excuse does not cover an error, which can keep a target at zero. */
+		if (status.state == STATE_MISSING && result.tag == VALUE_STRING &&
+		    s->d->in.evidence.query_error == NULL)
+			s->d->in.evidence.query_error = arena_printf(s->d->object.arena,
+			    STR_FMT ": " STR_FMT, STR_ARG(name), STR_ARG(value_str(result)));
+		add_status(s, name, status, expected);
+	}
+}
+
+static void
+add_samples(struct survey *s)
+{
+	for (size_t i = 0; i < s->d->samples.n; i++) {
+		const struct target_sample *sample = &s->d->samples.items[i];
+		const struct builtin *builtin = find_builtin(sample->name);
+		bool present = value_is_number(sample->value), expected = sample->expected;
+		struct status status = { !present ? STATE_MISSING :
+			sample->age_s > SAMPLE_STALE_S ? STATE_STALE : STATE_FRESH,
+			present ? sample->age_s : -1, .api = metric_traits[sample->source].label,
+			.error = str_from_c(sample->error == NULL ? "" : sample->error) };
+
+		if (!present && sample->error == NULL && !s->d->in.observed_known &&
+		    metric_traits[sample->source].reader == METRIC_READER_ACTUATOR)
+			status.error = STR("the actuator has not reported a replica count");
+		/* A policy may depend on CPU or memory that the spec does not name. */
+		if (!expected && builtin != NULL && s->may_use_resources)
+			expected = was_reported(s, builtin->measure, &status);
+		s->d->has_query_error |= expected && sample->error != NULL;
+		add_status(s, sample->name, status, expected);
+	}
+}
+
+static void
+add_gauges(struct survey *s)
+{
+	const struct object *object = &s->d->object;
+	struct value gauges = scaling_spec_gauges(object->arena, &object->target->spec);
+
+	for (uint32_t i = 0; gauges.tag == VALUE_OBJECT && i < gauges.len; i++) {
+		struct str name = value_str(gauges.pairs[i].key);
+		struct metric_freshness sample = { .sample_s = 0 };
+
+		if (has_member(s->d->queried, name))
+			continue;
+		for (size_t k = 0; k < s->freshness.n_gauges; k++)
+			if (str_eq(name, s->freshness.gauge_names[k]))
+				sample = s->freshness.measures[MEASURE_GAUGE + k];
+		add_status(s, name, reported_status(s, name, &sample, LEVEL_VALID_S),
+		    true);
+	}
+}
+
+/* Returns true if no call completed. Counts are spread over the following
+ * sampling interval and latencies are not, so the last counts of a busy period
+ * may outlast its latencies in the long window. */
+static bool
+is_idle(const struct survey *s)
+{
+	struct value rate = value_get(s->metrics, value_string_c(PIPELINE_RATE));
+
+	if (has_member(s->queries, STR(PIPELINE_RATE)))
+		return value_is_number(rate) && value_to_double(rate) == 0;
+	if (!value_defined(rate))
+		return s->d->memory->reported_s[MEASURE_CALLS] != 0;
+	return s->d->windows->short_window.sums.requests == 0;
+}
+
+void
+target_add_metric_status(struct target_ctx *d)
+{
+	struct object *object = &d->object;
+	struct arena *arena = object->arena;
+	struct survey s = { .d = d,
+		.metrics = value_get(d->input, value_string_c("metrics")),
+		.queries = object->queries,
+		.at_zero = d->in.observed_known && d->in.observed == 0,
+		.may_use_resources = object->target->spec.metrics.len == 0 ||
+		    value_defined(object->target->spec.slo),
+		.pairs = arena_array(arena, STATUS_MAX, sizeof(*s.pairs)) };
+
+	window_store_freshness(object->tick->windows,
+	    pipeline_metric_key(arena, object->key, object->service),
+	    object_tick_s(object), &s.freshness);
+	s.idle = is_idle(&s);
+	add_queries(&s);
+	add_gauges(&s);
+	add_builtins(&s, true);
+	add_samples(&s);
+	add_builtins(&s, false); /* Their expiry depends on the other metrics. */
+	if (s.unusable.len != 0)
+		d->in.evidence.missing_metrics = one_line(arena, buf_str(&s.unusable));
+	buf_fini(&s.unusable);
+	d->input = value_object_with(arena, d->input,
+	    value_string_c("metric_status"), value_object_from(s.pairs, s.n));
+}

@@ -1,0 +1,130 @@
+/* Shadow evaluation of a target: what a version would decide, without any effect.
+ *
+ * Both versions get the same metrics and start from the actual size. The shadow
+ * has its own settings, and its own history of recommendations for stabilization. */
+#include "decision/target/internal.h"
+
+#include <math.h>
+
+enum {
+	SETTLE_STEPS_MAX = 32,
+	SETTLE_GROWTH_MAX = 4, /* A scale-out is followed up to this multiple of the size. */
+};
+
+/* Assumes that every metric but the request rate responds to the size. That overstates the
+ * feedback, so a policy that still keeps stepping would really do so. */
+static struct value
+scale_metrics(struct arena *arena, struct value metrics, double load)
+{
+	struct value_pair *pairs;
+
+	if (metrics.tag != VALUE_OBJECT || metrics.len == 0)
+		return metrics;
+	pairs = arena_memdup(arena, metrics.pairs, metrics.len * sizeof(*pairs));
+	for (uint32_t i = 0; i < metrics.len; i++)
+		if (value_is_number(pairs[i].val) &&
+		    isfinite(value_to_double(pairs[i].val) * load) &&
+		    !value_eq(pairs[i].key, value_string_c(PIPELINE_RATE)))
+			pairs[i].val = metric_round(arena, value_to_double(pairs[i].val) * load);
+	return value_object_from(pairs, metrics.len);
+}
+
+/* Returns the count that would follow once the target has gone from `size` to `n` replicas. */
+static uint32_t
+next_step(const struct target_ctx *d, uint32_t size, uint32_t n)
+{
+	struct arena *arena = d->object.arena;
+	struct target_ctx next = *d;
+	struct row_input input, recent;
+	double load = (double)size / n;
+
+	row_input_read(d->input, &input);
+	row_input_read(input.window.recent, &recent);
+	recent.raw = ROW_REWRITE(arena, recent.raw, input,
+	    .metrics = scale_metrics(arena, recent.metrics, load));
+	next.input = ROW_REWRITE(arena, d->input, input,
+	    .metrics = scale_metrics(arena, input.metrics, load),
+	    .window = ROW_REWRITE(arena, input.window.raw, window, .recent = recent.raw));
+	next.input = value_object_with(arena, next.input, value_string_c("current_replicas"),
+	    value_int(n));
+	if (d->in.ready_known)
+		next.input = value_object_with(arena, next.input, value_string_c("ready_replicas"),
+		    value_int(n));
+	next.parsed.known = false;
+	next.in.ctx = &next;
+	next.in.desired = next.in.observed = next.in.ready = n;
+	next.in.proposal = evaluate_scaling(&next.object, next.input, &next.settings, n);
+	return scale_settle(arena, &next.in, d->memory);
+}
+
+/* Follows a policy that moves in steps, such as one replica fewer at each tick, from its
+ * first step `n` to its last. */
+static uint32_t
+follow_steps(const struct target_ctx *d, uint32_t n)
+{
+	uint32_t size = d->in.observed, limit = SETTLE_GROWTH_MAX * size;
+
+	if (!d->in.observed_known || n == size || n == d->in.desired)
+		return n;
+	for (int i = 0; i < SETTLE_STEPS_MAX && n != 0 && n < limit; i++) {
+		uint32_t next = next_step(d, size, n);
+		/* A large target skips ahead, if the policy still steps on from there. */
+		uint32_t ahead = n < size ? n - n / 8 : clamp_replicas(n + n / 8);
+
+		if (n < size ? next >= n : next <= n)
+			break;
+		if (n < size ? ahead < next && next_step(d, size, ahead) < ahead :
+		    ahead > next && next_step(d, size, ahead) > ahead)
+			next = ahead;
+		n = MIN(next, limit);
+	}
+	return n;
+}
+
+static struct pipeline_version_result
+get_result(const struct target_ctx *d, const struct scale_decision *decision)
+{
+	return (struct pipeline_version_result){ .failure = d->object.failure,
+		.text = d->object.text, .desired = decision->desired,
+		.settled = scale_settle(d->object.arena, &d->in, d->memory) };
+}
+
+void
+target_evaluate_shadow(const struct target_ctx *first,
+    const struct scale_memory *previous, const struct scale_decision *decision,
+    struct pipeline_shadow *shadow)
+{
+	struct pipeline_version_result *a = &shadow->active_result, *b = &shadow->candidate_result;
+	struct pipeline_tick tick = *first->object.tick;
+	struct arena *arena = first->object.arena;
+	struct target_ctx second = *first;
+	struct scale_memory memory = *previous;
+	struct scale_decision decided;
+
+	tick.active = shadow->active;
+	second.object.tick = &tick;
+	second.object.spec_layer = NULL;
+	second.object.failure = PIPELINE_OK;
+	second.object.text = "";
+	object_scale_settings(&second.object, &second.settings);
+	shadow->setting = pipeline_compare_targets(&first->settings, &second.settings);
+	if (shadow->setting.name != NULL)
+		second.input = value_object_with(arena, second.input, value_string_c("spec"),
+		    spec_value(arena, &second.object.target->spec, &second.settings));
+	second.in.settings = &second.settings;
+	second.in.activation = shadow->active.activation;
+	second.in.ctx = &second;
+	second.memory = &memory;
+	if (shadow->memory.used)
+		scale_memory_adopt(&memory, &shadow->memory);
+	target_decide(&second, &decided);
+	shadow->memory = memory;
+	shadow->evaluated = true;
+	*a = get_result(first, decision);
+	*b = get_result(&second, &decided);
+	if (a->settled != b->settled) {
+		a->settled = follow_steps(first, a->settled);
+		b->settled = follow_steps(&second, b->settled);
+	}
+	setting_layer_free(second.object.spec_layer);
+}

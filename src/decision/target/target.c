@@ -1,0 +1,813 @@
+/* Evaluates one scaling target at one tick: windows to input, input to
+ * proposal, proposal to decision, and decision to a row if anything changed. */
+#include "api/wire/wire.h"
+#include "decision/target/internal.h"
+
+#include <math.h>
+
+enum { OBSERVER_S = 15 }; /* Time for a new target's actuator to report its size. */
+
+/* Reading metrics */
+
+/* Returns the results of the target's Prometheus queries, with null for a
+ * missing result. Returns undefined if it has no queries. */
+static struct value
+get_query_results(const struct object *object)
+{
+	struct value queries = object->queries;
+	struct value all = value_get(object->tick->queried,
+	    value_string(object->key));
+	struct value_pair *pairs;
+
+	if (queries.tag != VALUE_OBJECT)
+		return VALUE_UNDEF;
+	pairs = arena_array(object->arena, queries.len, sizeof(*pairs));
+	for (uint32_t i = 0; i < queries.len; i++) {
+		struct value name = queries.pairs[i].key;
+		struct value v = value_get(all, name);
+
+		pairs[i] = (struct value_pair){ name,
+			value_is_number(v) ? v : VALUE_NIL };
+	}
+	return value_object_from(pairs, queries.len);
+}
+
+/* Counts query results as evidence. They are the only evidence for a target
+ * without agent reports. A missing result blocks scale-in, as in the Kubernetes
+ * HPA. */
+static void
+add_query_evidence(struct target_ctx *d)
+{
+	struct value queried = d->queried;
+	struct decision_evidence *evidence = &d->in.evidence;
+	uint32_t n = 0;
+
+	if (!value_defined(queried) || queried.len == 0)
+		return;
+	for (uint32_t i = 0; i < queried.len; i++)
+		n += value_is_number(queried.pairs[i].val);
+	if (!d->windows->long_window.known)
+		*evidence = (struct decision_evidence){ .warm = true,
+			.samples = UINT32_MAX, .coverage = 1,
+			.agents_now = 1 };
+	evidence->failed_queries = queried.len - n;
+	evidence->queried = n != 0;
+}
+
+/* Takes the request rates from Prometheus if the target queries them, and
+ * returns true. Without the rate of a minute earlier a drop cannot be detected,
+ * which counts as a missing result. */
+static bool
+rates_are_queried(struct target_ctx *d)
+{
+	struct decision_evidence *evidence = &d->in.evidence;
+	struct value all = value_get(d->object.tick->queried,
+	    value_string(d->object.key));
+	struct value now = value_get(all, value_string_c(PIPELINE_RATE));
+	struct value before = value_get(all,
+	    value_string_c(PIPELINE_RATE_BEFORE));
+
+	if (value_is_number(now) && value_is_number(before)) {
+		evidence->rate = value_to_double(now);
+		evidence->rate_before = value_to_double(before);
+	} else if (value_is_number(now)) {
+		evidence->failed_queries++;
+	}
+	return value_defined(now);
+}
+
+/* Reads the current and the earlier request rate for the cooldown guard.
+ * They have one-second resolution regardless of the settings. A restarted
+ * controller uses the data that it has. */
+static void
+rates_read(struct target_ctx *d, struct str key)
+{
+	struct decision_evidence *evidence = &d->in.evidence;
+	struct window_rates rates;
+
+	evidence->rate = evidence->rate_before = 0;
+	if (rates_are_queried(d) || !d->windows->long_window.known ||
+	    d->settings.drop_s == 0 ||
+	    !window_store_rates(d->object.tick->windows, key,
+		object_tick_s(&d->object), &rates))
+		return;
+	evidence->rate = rates.now;
+	evidence->rate_before = rates.before;
+}
+
+static void
+windows_read(struct target_ctx *d, const struct pipeline_observed *observed)
+{
+	struct object *object = &d->object;
+	const struct pipeline_tick *tick = object->tick;
+	struct str key = pipeline_metric_key(object->arena, object->key,
+	    object->service);
+	const struct window_stats *long_window = &d->windows->long_window;
+	struct decision_evidence *evidence = &d->in.evidence;
+
+	window_store_read(tick->windows, key, (unsigned)d->settings.window_s,
+	    object_tick_s(object), &d->windows->long_window);
+	window_store_read(tick->windows, key, (unsigned)d->settings.short_window_s,
+	    object_tick_s(object), &d->windows->short_window);
+	/* Latency histograms span ten seconds and may predate the short window.
+	 * Discard them if it has no calls. */
+	if (d->windows->short_window.sums.requests == 0 &&
+	    long_window->sums.requests != 0)
+		d->windows->short_window.latency.total = 0;
+	target_select_sources(d, observed);
+	evidence->warm = window_is_complete(long_window);
+	evidence->samples = long_window->sums.requests != 0 ?
+	    long_window->sums.requests :
+	    long_window->sums.cpu_n + long_window->sums.memory_n +
+		long_window->gauge_samples;
+	evidence->coverage = long_window->coverage;
+	evidence->agents_now = long_window->agents_active;
+	d->queried = get_query_results(object);
+	add_query_evidence(d);
+	evidence->p99_overflows = long_window->p99_overflows;
+	rates_read(d, key);
+}
+
+/* Surges. Between two ticks, the policy and the guards see the metrics that surged at their
+ * level of the last two seconds. */
+
+/* A burst looks like a surge, and is undone after the default stabilization of five minutes. With
+ * this pause after each scale-in, repeated bursts hold extra replicas a seventh of the time. */
+enum { PAUSE_AFTER_SCALE_IN_S = 1800 };
+
+/* Returns true unless the target's owner has asked for slower or exact steps. The following
+ * ticks do not see all of the surge yet, so stabilization must keep the count for a window. */
+static bool
+allows_surge(const struct target_ctx *d)
+{
+	const struct row_target *target = d->object.target;
+	const struct scale_settings *s = &d->settings;
+
+	return target->spec.mode != ROW_OBSERVE && !target->spec.group.known &&
+	    d->object.queries.len == 0 && !target->override.known && !target->stop.known &&
+	    row_size_is_usable(row_target_size(target)) && s->emulate == SCALE_EMULATE_OFF &&
+	    (s->windows == SCALE_WINDOWS_BOTH || s->windows == SCALE_WINDOWS_PANIC) &&
+	    s->scale_up_stabilization_s == 0 && s->scale_down_stabilization_s >= s->window_s &&
+	    (d->memory->direction >= 0 || d->object.tick->tick_ns - d->memory->scaled_ns >=
+		PAUSE_AFTER_SCALE_IN_S * NS_PER_S);
+}
+
+/* Returns true if the window has one of the surge's metrics. */
+static bool
+raise_to_surge(struct window_stats *stats, const struct window_surge *surge)
+{
+	double rate = window_request_rate(stats, false);
+	bool raised = rate >= 0 && surge->request_rate > rate;
+
+	if (raised)
+		stats->gap_calls += (surge->request_rate - rate) * window_rate_seconds(stats);
+	for (size_t i = 0; i < stats->n_gauges; i++)
+		for (const struct metric_gauge *gauge = surge->gauges;
+		    gauge < surge->gauges + surge->n_gauges; gauge++)
+			if (str_eq_c(gauge->name, stats->gauges[i].name)) {
+				stats->gauges[i].value = stats->gauges[i].filled = gauge->value;
+				raised = true;
+			}
+	return raised;
+}
+
+/* Raises the metrics in both windows to the level of a surge. Returns false if there is none, or
+ * if the target must wait for its tick. */
+static bool
+apply_surge(struct target_ctx *d)
+{
+	const struct object *object = &d->object;
+	struct window_surge surge;
+
+	if (!allows_surge(d) || !window_store_surge(object->tick->windows,
+	    pipeline_metric_key(object->arena, object->key, object->service),
+	    object_tick_s(object), &surge))
+		return false;
+	IGNORE_RESULT(raise_to_surge(&d->windows->short_window, &surge));
+	d->in.is_surge = raise_to_surge(&d->windows->long_window, &surge);
+	return d->in.is_surge;
+}
+
+/* Returns true if the decision on a surge adds replicas to a size that Regent controls. */
+static bool
+surge_scales_out(const struct target_ctx *d, const struct scale_decision *decision)
+{
+	return !d->adopted && !d->in.observe && d->takeover == d->before.takeover &&
+	    decision->raw > d->in.desired && decision->desired > d->in.desired;
+}
+
+/* Callbacks of the guards */
+
+/* Returns the metrics scaled to `load` times the load per replica. */
+static struct value
+scale_by_load(struct target_ctx *d, struct value metrics, double load)
+{
+	const struct setting_metrics *known = &d->settings.metrics;
+	size_t i;
+
+	for (i = 0; i < known->n; i++) {
+		struct value name = value_string(known->rows[i].name);
+		const struct value *v = value_object_get(metrics, name);
+		double value;
+
+		if (!known->rows[i].inverse || v == NULL ||
+		    !value_is_number(*v))
+			continue;
+		value = value_to_double(*v) * load;
+		if (isfinite(value))
+			metrics = value_object_with(d->object.arena, metrics,
+			    name, metric_round(d->object.arena, value));
+	}
+	return metrics;
+}
+
+/* Rescales the metrics to a backtest's replica count. */
+static struct value
+with_load(struct target_ctx *d, struct value metrics)
+{
+	return d->load == 0 || metrics.tag != VALUE_OBJECT ?
+	    metrics :
+	    scale_by_load(d, metrics, d->load);
+}
+
+/* Returns the metrics as if the worst `calls` calls had succeeded. A test's
+ * input has only ratios, so its p99 is removed if those calls could have
+ * determined it. */
+static struct value
+without_bad_calls(struct target_ctx *d, struct value metrics, uint64_t calls)
+{
+	static const char *const shares[] = { "error_rate", "slow_rate" };
+	struct arena *arena = d->object.arena;
+	double samples = (double)MAX(d->in.evidence.samples, 1);
+
+	if (d->windows != NULL) {
+		struct window_stats *stats = arena_memdup(arena,
+		    &d->windows->long_window, sizeof(*stats));
+
+		window_discount_worst(stats, calls);
+		return metrics_with(arena, window_stats_to_value(arena, stats),
+		    d->queried);
+	}
+	for (size_t i = 0; i < ARRAY_LEN(shares); i++) {
+		struct value name = value_string_c(shares[i]);
+		struct value share = value_get(metrics, name);
+
+		if (value_is_number(share))
+			metrics = value_object_with(arena, metrics, name,
+			    metric_round(arena, MAX(value_to_double(share) -
+			    (double)calls / samples, 0)));
+	}
+	return (double)calls < samples / 100 || metrics.tag != VALUE_OBJECT ?
+	    metrics : metrics_with(arena, metrics, OBJECT(arena,
+	    { "p99_latency_ms", VALUE_NIL }));
+}
+
+/* Returns the metrics without CPU and memory utilization. */
+static struct value
+without_utilization(struct arena *arena, struct value metrics)
+{
+	return metrics_with(arena, metrics, OBJECT(arena,
+	    { "cpu_avg", VALUE_NIL }, { "memory_avg", VALUE_NIL }));
+}
+
+/* Returns the metrics without those from Prometheus and plugins, which may be late. */
+static struct value
+without_queries(const struct target_ctx *d, struct value metrics)
+{
+	const struct object *object = &d->object;
+	struct value queries = object->queries;
+	struct value_pair *pairs = arena_array(object->arena, queries.len,
+	    sizeof(*pairs));
+
+	for (uint32_t i = 0; i < queries.len; i++)
+		pairs[i] = (struct value_pair){ queries.pairs[i].key,
+			VALUE_NIL };
+	for (size_t i = 0; i < d->samples.n; i++)
+		if (metric_traits[d->samples.items[i].source].reader == METRIC_READER_ACTUATOR)
+			metrics = value_object_without(object->arena, metrics,
+			    value_string(d->samples.items[i].name));
+	return metrics_with(object->arena, metrics,
+	    value_object_from(pairs, queries.len));
+}
+
+const struct row_input *
+target_parsed_input(struct target_ctx *d)
+{
+	if (!d->parsed.known)
+		row_input_read(d->input, &d->parsed);
+	return &d->parsed;
+}
+
+/* Returns the metrics with imputed values for missing agents. Query results
+ * stay unchanged. */
+static struct value
+with_imputed(struct target_ctx *d, struct value metrics)
+{
+	const struct row_window *window = &target_parsed_input(d)->window;
+	struct arena *arena = d->object.arena;
+	struct row_metrics known;
+
+	row_metrics_read(metrics, &known);
+	if (value_defined(known.request_rate))
+		metrics = metrics_with(arena, metrics,
+		    OBJECT(arena, { "request_rate", window->imputed }));
+	metrics = metrics_with(arena, metrics, window->gauges);
+	return d->windows == NULL ? metrics :
+	    metrics_with(arena, metrics, d->queried);
+}
+
+void
+target_note_missing_agents(struct target_ctx *d)
+{
+	const struct row_window *window = &target_parsed_input(d)->window;
+	struct value known = window->reported, all = window->imputed;
+	struct value gauges = window->gauges;
+	bool fewer = value_is_number(known) && value_is_number(all) &&
+	    value_to_double(known) < value_to_double(all);
+	struct buf text = { 0 };
+
+	if (!fewer && !value_defined(gauges))
+		return;
+	if (fewer)
+		buf_printf(&text, "%.6g calls/s reported, %.6g including "
+		    "missing agents", value_to_double(known),
+		    value_to_double(all));
+	if (value_defined(gauges)) {
+		buf_add_c(&text, fewer ? "; with their last gauges " :
+		    "with the last gauges of missing agents ");
+		value_to_json(gauges, JSON_COMPACT, &text);
+	}
+	d->in.evidence.missing_agents = one_line(d->object.arena, buf_str(&text));
+	buf_fini(&text);
+}
+
+static struct scale_proposal
+propose(void *ctx, const struct scale_variant *variant)
+{
+	struct target_ctx *d = ctx;
+	struct object what_if = d->object;
+	struct arena *arena = d->object.arena;
+	struct value input = d->input, metrics = target_parsed_input(d)->metrics;
+	struct row_input short_input;
+
+	what_if.failure = PIPELINE_OK;
+	if (variant->short_window) {
+		/* If a test omits the short window, it equals the long one. */
+		row_input_read(d->parsed.window.recent, &short_input);
+		if (short_input.known)
+			metrics = short_input.metrics;
+		if (metrics.tag != VALUE_OBJECT)
+			return (struct scale_proposal){
+				.outcome = POLICY_UNDEFINED };
+	}
+	if (d->in.observed_known || !variant->short_window)
+		input = value_object_with(arena, input,
+		    value_string_c("current_replicas"),
+		    value_int(variant->observed));
+	if (variant->fewer_ready != 0 || variant->all_ready)
+		input = value_object_with(arena, input,
+		    value_string_c("ready_replicas"),
+		    value_int(variant->all_ready ? variant->observed :
+			d->in.ready - variant->fewer_ready));
+	if (variant->ignored_bad_calls != 0)
+		metrics = with_load(d,
+		    without_bad_calls(d, metrics, variant->ignored_bad_calls));
+	if (variant->load != 1 && metrics.tag == VALUE_OBJECT)
+		metrics = scale_by_load(d, metrics, variant->load);
+	if (variant->impute && metrics.tag == VALUE_OBJECT)
+		metrics = with_imputed(d, metrics);
+	if (variant->omit_utilization && metrics.tag == VALUE_OBJECT)
+		metrics = without_utilization(arena, metrics);
+	if (variant->omit_queries && metrics.tag == VALUE_OBJECT)
+		metrics = without_queries(d, metrics);
+	if (value_defined(metrics))
+		input = value_object_with(arena, input,
+		    value_string_c("metrics"), metrics);
+	if (variant->fewer_ready != 0 || variant->all_ready || variant->n_zeroed != 0)
+		input = target_with_hpa_replicas(d, input, true);
+	if (variant->n_zeroed != 0)
+		input = target_zero_signals(d, input, variant->n_zeroed);
+	return evaluate_scaling(&what_if, input, &d->settings, variant->observed);
+}
+
+static bool
+metric(void *ctx, struct str name, double *ret)
+{
+	struct value metrics = target_parsed_input(ctx)->metrics;
+	const struct value *v = metrics.tag == VALUE_OBJECT ?
+	    value_object_get(metrics, value_string(name)) : NULL;
+
+	if (v == NULL || !value_is_number(*v))
+		return false;
+	*ret = value_to_double(*v);
+	return isfinite(*ret);
+}
+
+/* Deciding */
+
+void
+target_begin(struct target_ctx *d, uint32_t desired)
+{
+	struct object *object = &d->object;
+	const struct pipeline_tick *tick = object->tick;
+	const struct row_target_spec *spec = &object->target->spec;
+	struct scale_input *in = &d->in;
+
+	in->settings = &d->settings;
+	in->tick_ns = tick->tick_ns;
+	in->period_ns = tick->period_ns;
+	in->activation = tick->active.activation;
+	in->min = clamp_replicas(spec->min);
+	in->max = MAX(clamp_replicas(spec->max), in->min);
+	in->desired = desired;
+	in->observe = spec->mode == ROW_OBSERVE;
+	in->has_metric_source = spec->queries.len != 0 || spec->gauges.len != 0 ||
+	    spec->metrics.len != 0 || spec->service.len != 0 || spec->histogram.len != 0;
+	in->rate_activation = rate_activation(spec);
+	in->emulate = target_emulation(d);
+	in->metric = metric;
+	in->ctx = d;
+}
+
+void
+target_decide(struct target_ctx *d, struct scale_decision *ret)
+{
+	struct object *object = &d->object;
+	struct scale_input *in = &d->in;
+
+	/* A shadow version starts from a copy of the active version's context. */
+	in->emulate = target_emulation(d);
+	in->hpa_abstains = false;
+	in->propose = propose;
+	in->signal = target_signal;
+	if (in->emulate != SCALE_EMULATE_OFF)
+		target_emulate_hpa(d);
+	in->proposal = object->failure == PIPELINE_BAD_SPEC ?
+	    (struct scale_proposal){ .outcome = POLICY_FAILED,
+	    .reason = object->text } :
+	    evaluate_scaling(object, d->input, &d->settings, in->observed_known ?
+	    in->observed : in->desired);
+	target_size_propose(d);
+	scale_decide(object->arena, in, d->memory, ret);
+	if ((d->rolling && in->requested == in->desired) ||
+	    scaling_spec_is_suspended(&object->target->spec))
+		ret->stuck = false;
+	target_size_end(d, ret);
+}
+
+/* Building the input */
+
+/* Rescales both windows in a backtest, whose replica count differs from the
+ * recorded one. */
+static void
+rescale_input(struct target_ctx *d, uint32_t measured)
+{
+	const struct scale_input *in = &d->in;
+	uint32_t replicas = in->observed_known ? in->observed : in->desired;
+	struct arena *arena = d->object.arena;
+	struct row_input parsed, short_input;
+
+	if (measured == 0 || replicas == 0 || measured == replicas)
+		return;
+	d->load = (double)measured / replicas;
+	row_input_read(d->input, &parsed);
+	row_input_read(parsed.window.recent, &short_input);
+	short_input.raw = ROW_REWRITE(arena, short_input.raw, input,
+	    .metrics = with_load(d, short_input.metrics));
+	d->input = ROW_REWRITE(arena, d->input, input,
+	    .metrics = with_load(d, parsed.metrics),
+	    .window = ROW_REWRITE(arena, parsed.window.raw, window,
+		.recent = short_input.raw));
+}
+
+/* Returns true if calls or gauges of a missing agent were imputed. */
+static bool
+has_imputed(const struct window_stats *stats)
+{
+	for (size_t i = 0; i < stats->n_gauges; i++)
+		if (stats->gauges[i].filled != stats->gauges[i].value)
+			return true;
+	return window_request_rate(stats, true) !=
+	    window_request_rate(stats, false);
+}
+
+static void
+build_input(struct target_ctx *d, const struct pipeline_observed *observed)
+{
+	struct object *object = &d->object;
+	struct scale_input *in = &d->in;
+
+	target_begin(d, clamp_replicas(object->target->desired));
+	target_read_observation(d, observed);
+	target_size_begin(d, observed->at_ns);
+	if (object->override != NULL) {
+		in->override = object_override_text(object);
+		in->override_unbounded = object->override->unbounded || object->stop->known;
+		in->override_replicas = object->stop->known ? in->desired :
+		    clamp_replicas(object->override->replicas);
+	}
+	freeze_find(object, &d->settings, &in->freeze_in, &in->freeze_out);
+	target_apply_allowance(d);
+	/* The input contains the observed count, never the desired one.
+	 * Otherwise a policy that adds one replica would add one at every tick. */
+	d->queried = target_compensate_delay(d, d->queried);
+	target_read_samples(d, observed);
+	d->input = input_target(object, d->windows, d->queried, d->memory, in);
+	d->input = target_with_hpa_replicas(d, d->input, false);
+	target_add_metric_status(d);
+	rescale_input(d, observed->measured);
+	target_add_forecast(d, observed->forecaster);
+	if (has_imputed(&d->windows->long_window))
+		target_note_missing_agents(d);
+}
+
+/* Building the result */
+
+static struct value
+failure_value(const struct object *object)
+{
+	return object->failure == PIPELINE_OK ? VALUE_UNDEF :
+	    value_string_c(pipeline_failure_name(object->failure));
+}
+
+static struct value
+optional_text(const char *mark)
+{
+	return mark == NULL ? VALUE_UNDEF : value_string_c(mark);
+}
+
+/* Returns the start of the override that the count belongs to, or 0. A target's own
+ * override keeps its count during an emergency stop. */
+static int64_t
+override_time(const struct object *object)
+{
+	if (object->override == NULL)
+		return 0;
+	return target_has_own_override(object) ? object->target->override.time :
+	    object->override->time;
+}
+
+static struct value
+status_value(const struct target_ctx *d, const struct scale_decision *decision)
+{
+	return ROW_WRITE(d->object.arena, status,
+	    .agrees = decision->compared ? value_bool(decision->agrees) :
+					   VALUE_UNDEF,
+	    .failure = failure_value(&d->object),
+	    .size = row_size_value(d->size),
+	    .takeover = d->takeover != 0 ? value_int((int64_t)d->takeover) : VALUE_UNDEF,
+	    .query_error = d->has_query_error ? value_bool(true) : VALUE_UNDEF,
+	    .yielded = d->yielded ? value_bool(true) : VALUE_UNDEF,
+	    .override_time = d->object.override != NULL ?
+		value_int(override_time(&d->object)) : VALUE_UNDEF,
+	    .requested = d->in.requested_known ? value_int(d->in.requested) :
+						 VALUE_UNDEF,
+	    .observed = d->in.observed_known ? value_int(d->in.existing) :
+					       VALUE_UNDEF,
+	    .ready = d->in.ready_known ? value_int(d->in.ready) : VALUE_UNDEF,
+	    .allowance = allowance_value(d->object.arena,
+		&d->object.tick->allowance),
+	    .anomaly = optional_text(d->anomaly),
+	    .candidate_divergence = optional_text(d->candidate_divergence),
+	    .stuck = decision->stuck ? value_bool(true) : VALUE_UNDEF);
+}
+
+/* Returns the trace line of the guard that limited the count, or NULL. */
+static const char *
+guard_line(const struct scale_decision *decision)
+{
+	size_t len = strlen(decision->cause), i;
+
+	for (i = decision->n_trace; len != 0 && i-- > 0;)
+		if (strncmp(decision->trace[i], decision->cause, len) == 0 &&
+		    decision->trace[i][len] == ' ')
+			return decision->trace[i];
+	return NULL;
+}
+
+static const char *
+build_reason(struct target_ctx *d, const struct scale_decision *decision)
+{
+	struct object *object = &d->object;
+	const char *line = guard_line(decision), *reasons, *one;
+	struct buf text = { 0 };
+
+	if (d->in.is_surge)
+		buf_add_c(&text, "surge in the last 2 s: ");
+	if (d->adopted)
+		buf_printf(&text, "found %u running, starting from %u; ",
+		    d->in.existing, d->in.desired);
+	if (d->in.proposal.outcome != POLICY_DEFINED) {
+		buf_add_c(&text, object->text);
+	} else {
+		reasons = evaluate_reasons(object, d->input);
+		if (reasons[0] != '\0')
+			buf_add_c(&text, reasons);
+		else
+			buf_printf(&text, "the policy proposes %u",
+			    decision->raw);
+	}
+	if (line != NULL)
+		buf_printf(&text, "; %s", line);
+	if (d->has_query_error && strcmp(decision->cause, "freshness") != 0)
+		buf_printf(&text, "; %s", d->in.evidence.missing_metrics);
+	if (object->override_ended != NULL)
+		buf_printf(&text, "; %s", object->override_ended);
+	if (!row_size_is_usable(d->size) && !object->stop->known)
+		buf_printf(&text, "; %s", pipeline_size_text(d->size));
+	if (decision->stuck)
+		buf_printf(&text, "; stuck at %u of %u", d->in.observed,
+		    d->in.desired);
+	if (d->anomaly != NULL)
+		buf_printf(&text, "; anomaly: the baseline is %s", d->anomaly);
+	one = one_line(object->arena, buf_str(&text));
+	buf_fini(&text);
+	return one;
+}
+
+/* Returns true while a new target without a size waits for its actuator's first
+ * report. That usually comes soon, and keeps the placeholder out of the history. */
+static bool
+awaits_first_report(const struct target_ctx *d)
+{
+	return d->size == ROW_SIZE_UNKNOWN && !d->object.decided->known &&
+	    !d->object.target->override.known &&
+	    d->in.tick_ns < d->object.changed->time + OBSERVER_S * NS_PER_S;
+}
+
+/* Returns true if agents must learn of a new count, or of a new basis for it. */
+static bool
+size_changed(const struct target_ctx *d, const struct scale_decision *decision)
+{
+	const struct object *object = &d->object;
+
+	return decision->desired != clamp_replicas(object->target->desired) ||
+	    d->adopted || d->size != row_target_size(object->target) ||
+	    (object->decided->known && d->size != d->before.size) ||
+	    d->takeover != d->before.takeover ||
+	    object->decided->revision < object->target->fence ||
+	    d->before.override_time != override_time(object);
+}
+
+/* Builds the row. A decision is recorded if the count, the limiting guard, the
+ * override or the version changed, or if the target became stuck or anomalous.
+ * So is the start or end of a query error, which the reason names.
+ * Otherwise the row is quiet and only updates state, or is omitted. */
+static struct value
+build_row(struct target_ctx *d, const struct scale_decision *decision,
+    const struct scale_memory *previous, bool *ret_memory_only)
+{
+	struct object *object = &d->object;
+	struct value status = status_value(d, decision), memory;
+	bool same = value_eq(status, d->object.status) &&
+	    !value_defined(d->baseline);
+
+	*ret_memory_only = awaits_first_report(d) ||
+	    (d->in.woken && decision->desired == 0) ||
+	    (d->in.is_surge && !surge_scales_out(d, decision));
+	if (*ret_memory_only)
+		return VALUE_UNDEF;
+	*ret_memory_only = !size_changed(d, decision) &&
+	    object->override_ended == NULL && !object_has_new_override(object) &&
+	    strcmp(previous->cause, decision->cause) == 0 &&
+	    decision->stuck == d->before.stuck &&
+	    d->has_query_error == d->before.query_error &&
+	    (d->anomaly == NULL || d->before.anomaly.len != 0) &&
+	    value_eq(failure_value(object), d->before.failure) &&
+	    object->version == object->tick->active.version;
+	if (*ret_memory_only && same &&
+	    memcmp(previous, d->memory, sizeof(*previous)) == 0)
+		return VALUE_UNDEF;
+	memory = scale_memory_value(object->arena, d->memory);
+	if (*ret_memory_only && same && value_eq(memory, object->target->memory))
+		return VALUE_UNDEF;
+	if (*ret_memory_only)
+		return object_row(object, true,
+		    &(const struct row_proposed_decision_values){ .status = status,
+			.memory = memory,
+			.baseline = d->baseline });
+	return object_row(object, false,
+	    &(const struct row_proposed_decision_values){
+		.proposed = d->in.proposal.outcome == POLICY_DEFINED ?
+		    value_int(decision->raw) :
+		    VALUE_UNDEF,
+		.desired = value_int(decision->desired),
+		.reason = value_string_c(build_reason(d, decision)),
+		.trace = texts_value(object->arena, decision->trace,
+		    decision->n_trace),
+		.input = decision->desired != (d->adopted ? d->in.desired :
+		    clamp_replicas(object->target->desired)) ?
+		    recordable_input(d->input) :
+		    VALUE_UNDEF,
+		.status = status,
+		.memory = memory,
+		.baseline = d->baseline });
+}
+
+/* Returns the policy's reasons, and the limiting guard with the time at which it ends. */
+static struct value
+build_explanation(struct target_ctx *d, const struct scale_decision *decision)
+{
+	return wire_object(d->object.arena, (struct wire_field[]){
+	    { "reason", value_string_c(d->in.proposal.outcome == POLICY_DEFINED ?
+		evaluate_reasons(&d->object, d->input) : d->object.text) },
+	    { "limit", optional_text(guard_line(decision)) },
+	    { "limit_until", decision->until_ns == 0 ? VALUE_UNDEF :
+		value_int(decision->until_ns) },
+	    { NULL, VALUE_UNDEF } });
+}
+
+static void
+summarize(const struct target_ctx *d, struct pipeline_result *ret)
+{
+	const struct row_target *target = d->object.target;
+	const struct row_actuator *actuator = &target->spec.actuator;
+	struct str agent = row_target_lease(target).agent;
+	double budget;
+
+	ret->evidence = d->in.evidence;
+	ret->capped = d->windows->long_window.capped != NULL;
+	ret->input = d->input;
+	ret->sampled = d->sampled;
+	ret->frozen = d->in.freeze_in != NULL;
+	ret->anomaly = d->anomaly;
+	ret->candidate_divergence = d->candidate_divergence;
+	ret->calls = d->windows->long_window.sums.requests;
+	ret->errors = d->windows->long_window.sums.errors;
+	ret->has_source_error = d->has_query_error;
+	ret->actuator = agent.len != 0 ? value_string(agent) : actuator->labels;
+	ret->spec = (struct target_summary){ .min = d->in.min,
+		.max = d->in.max,
+		.changed_s = target->changed.time / NS_PER_S, .enforcing = !d->in.observe,
+		.namespace_assigned = target->namespace_assigned,
+		.self_tuning = object_is_self_tuning(&d->object),
+		.needs_metrics = d->in.has_metric_source || (d->settings.schedule.n == 0 &&
+		    d->object.failure == PIPELINE_UNDEFINED),
+		.overridden = d->in.override != NULL || scaling_spec_is_paused(&target->spec) };
+	if (!scaling_spec_slo(&target->spec, &ret->spec.slo_ms, &budget))
+		ret->spec.slo_ms = 0;
+}
+
+void
+pipeline_target(const struct pipeline_tick *tick, struct value row,
+    const struct pipeline_observed *observed, struct arena *arena,
+    struct pipeline_result *ret)
+{
+	struct target_windows windows;
+	struct scale_memory memory, previous;
+	struct target_ctx d = {
+		.memory = &memory, .windows = &windows, .input = VALUE_UNDEF
+	};
+	struct scale_decision decision;
+	struct row_target target;
+	struct diag cause = { 0 };
+
+	*ret = (struct pipeline_result){ .row = VALUE_UNDEF, .text = "",
+		.input = VALUE_UNDEF };
+	row_target_read(row, &target);
+	if (!object_init_target(&d.object, tick, &target, arena))
+		return;
+	object_scale_settings(&d.object, &d.settings);
+	if (scale_memory_read(target.memory, &memory, &cause) != OK) {
+		object_fail(&d.object, PIPELINE_BAD_MEMORY, "%s", cause.text);
+		ret->failure = d.object.failure;
+		ret->text = d.object.text;
+		object_fini(&d.object);
+		return;
+	}
+	memcpy(&previous, &memory, sizeof(previous));
+	windows_read(&d, observed);
+	if (tick->is_event && !apply_surge(&d)) {
+		object_fini(&d.object);
+		return;
+	}
+	build_input(&d, observed);
+	target_decide(&d, &decision);
+	if (tick->shadow != NULL)
+		target_evaluate_shadow(&d, &previous, &decision, tick->shadow);
+	target_detect_anomaly(&d, decision.desired);
+	/* build_row() evaluates the reasons, which can fail separately. */
+	ret->failure = d.object.failure;
+	ret->text = d.object.text;
+	ret->row = build_row(&d, &decision, &previous, &ret->memory_only);
+	summarize(&d, ret);
+	ret->proposed = decision.raw;
+	ret->desired = decision.desired;
+	ret->before = clamp_replicas(target.desired);
+	ret->size = d.size;
+	ret->stuck = decision.stuck;
+	ret->budget_unmet = value_defined(value_get(value_get(d.input,
+	    value_string_c("forecast")), value_string_c("budget_unmet")));
+	ret->guard = decision.cause;
+	ret->grouped = target.spec.group.known;
+	ret->claim = target_group_claim(&d, decision.desired);
+	ret->compared = decision.compared;
+	ret->agreement = decision.agreement;
+	if (target.spec.mode == ROW_OBSERVE)
+		ret->sample = target_observe_sample(&d, &decision, observed->own_size);
+	ret->trace = decision.trace;
+	ret->n_trace = decision.n_trace;
+	if (tick->explain)
+		ret->explanation = build_explanation(&d, &decision);
+	object_fini(&d.object);
+}

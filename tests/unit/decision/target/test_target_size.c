@@ -1,0 +1,392 @@
+/* Tests where a target's size comes from: observations, instructions, the
+ * requested, existing and ready counts, and requests at zero replicas. */
+#include "unit/decision/pipeline/fixture.h"
+
+#define KEY "eu/shop/deployment/web"
+#define SCALING "package scaling\n"
+#define NO_OPINION SCALING "x := 1"
+/* A row that a user created long ago. */
+#define ROW(desired, spec, more) \
+	"{\"key\": \"" KEY "\", \"revision\": 7, \"desired\": " desired ", " \
+	"\"changed\": {\"revision\": 2}, \"spec\": {\"max\": 50, " spec "}" more "}"
+#define DECIDED ", \"decided\": {\"revision\": 7}"
+#define AT_ONCE "{\"regent\": {\"targets\": {\"*\": " \
+	"{\"scale_down\": {\"stabilization\": 0}, \"cooldown\": 0, " \
+	"\"traffic_drop_cooldown\": 0}}}}"
+#define ZERO "\"settings\": {\"scale_to_zero\": true}"
+/* T0 is 22:13:20 UTC. */
+#define SCHEDULE "\"min\": 2, \"settings\": {\"schedule\": " \
+	"[{\"from\": \"22:00\", \"to\": \"22:20\", \"min\": 5}]}"
+
+static void
+observe(struct fixture *w, uint32_t requested, uint32_t existing, uint32_t ready)
+{
+	w->observed = (struct pipeline_observed){ .known = true,
+		.replicas = existing, .at_ns = w->tick.tick_ns,
+		.ready_known = true, .ready = ready,
+		.requested_known = true, .requested = requested };
+}
+
+/* Runs `n` ticks with `rate` requests per second, or without any report if it is
+ * negative. Returns the desired count. */
+static uint32_t
+run(struct fixture *w, int n, int rate)
+{
+	for (int i = 0; i < n; i++) {
+		if (rate >= 0)
+			fixture_calls(w, "a", KEY, w->seq == 0 ? 60 : 10,
+			    (uint64_t)rate, 0);
+		w->observed.at_ns = w->tick.tick_ns;
+		fixture_target(w);
+	}
+	return w->result.desired;
+}
+
+static enum row_size
+stored_size(const struct fixture *w)
+{
+	struct row_target target;
+
+	row_target_read(w->row, &target);
+	return row_target_size(&target);
+}
+
+static void
+set_field(struct fixture *w, const char *name, const char *json)
+{
+	w->row = value_object_with(w->arena, w->row, value_string_c(name),
+	    fixture_json(w, json));
+}
+
+#define EMULATED "\"min\": 1, \"metrics\": [{\"name\": \"request_rate\", \"per_replica\": 1}], " \
+	"\"settings\": {\"emulate\": \"hpa_without_behavior\", \"scale_up\": {\"percent\": 100}}"
+
+/* Only the emulated HPA may go from 1 to 4 replicas at this rate limit. */
+static void
+hpa_is_not_emulated_for_an_slo_or_another_policy(void **state)
+{
+	static const struct {
+		const char *policy, *row;
+		uint32_t desired;
+	} cases[] = {
+		{ NULL, ROW("1", EMULATED, DECIDED), 4 },
+		{ NULL, ROW("1", EMULATED ", \"slo\": {\"p99_latency\": \"1s\"}", DECIDED), 2 },
+		{ SCALING "desired_replicas := 9", ROW("1", EMULATED, DECIDED), 2 },
+	};
+
+	UNUSED(state);
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+		struct fixture w;
+
+		fixture_init(&w, cases[i].policy, "{}", cases[i].row);
+		observe(&w, 1, 1, 1);
+		assert_int_equal(run(&w, 1, 9), cases[i].desired);
+		fixture_fini(&w);
+	}
+}
+
+static void
+late_observation_is_adopted(void **state)
+{
+	struct fixture w;
+
+	UNUSED(state);
+	fixture_init(&w, NO_OPINION, "{}", ROW("2", "\"min\": 2", ""));
+	run(&w, 10, -1);
+	assert_int_equal(stored_size(&w), ROW_SIZE_UNKNOWN);
+	/* A report that is no longer repeated is not adopted. */
+	observe(&w, 5, 5, 5);
+	w.observed.at_ns -= 10 * NS_PER_S;
+	fixture_target(&w);
+	assert_int_equal(stored_size(&w), ROW_SIZE_UNKNOWN);
+	observe(&w, 9, 3, 1);
+	assert_int_equal(run(&w, 1, -1), 9);
+	assert_int_equal(stored_size(&w), ROW_SIZE_CONFIRMED);
+	/* Later differences are drift. */
+	observe(&w, 4, 4, 4);
+	assert_int_equal(run(&w, 1, -1), 9);
+	fixture_fini(&w);
+}
+
+static void
+takeover_restarts_stabilization_at_the_live_size(void **state)
+{
+	struct fixture w;
+
+	UNUSED(state);
+	fixture_init(&w, SCALING "desired_replicas := 3", "{}", ROW("3", "\"min\": 2", DECIDED));
+	observe(&w, 9, 9, 9);
+	w.observed.yielded = true;
+	assert_int_equal(run(&w, 40, 100), 3);
+	assert_false(w.result.stuck);
+	observe(&w, 9, 9, 9);
+	w.observed.takeover = 7;
+	assert_int_equal(run(&w, 25, 100), 9);
+	assert_true(run(&w, 15, 100) < 9);
+	fixture_fini(&w);
+}
+
+static void
+leaving_observe_mode_adopts_the_size(void **state)
+{
+	struct fixture w;
+
+	UNUSED(state);
+	fixture_init(&w, SCALING "desired_replicas := 3", "{}",
+	    ROW("3", "\"mode\": \"observe\"", DECIDED));
+	observe(&w, 9, 9, 9);
+	assert_int_equal(run(&w, 40, 100), 3);
+	set_field(&w, "spec", "{\"max\": 50}");
+	assert_int_equal(stored_size(&w), ROW_SIZE_OUTDATED);
+	assert_int_equal(run(&w, 5, 100), 9);
+	assert_int_equal(stored_size(&w), ROW_SIZE_CONFIRMED);
+	fixture_fini(&w);
+}
+
+static void
+tolerance_of_a_following_hpa_is_not_stuck(void **state)
+{
+	struct fixture w;
+
+	UNUSED(state);
+	fixture_init(&w, NO_OPINION, "{}", ROW("18", "\"min\": 2", DECIDED));
+	for (uint32_t size = 20; size <= 21; size++) {
+		observe(&w, size, size, size);
+		w.observed.delegated = true;
+		run(&w, 20, -1);
+		assert_int_equal(w.result.stuck, size == 21);
+	}
+	fixture_fini(&w);
+}
+
+static void
+observation_takes_precedence_over_replicas(void **state)
+{
+	struct fixture w;
+
+	UNUSED(state);
+	fixture_init(&w, NO_OPINION, "{}", ROW("4", "\"replicas\": 4, " ZERO, ""));
+	assert_int_equal(run(&w, 3, -1), 4);
+	assert_int_equal(stored_size(&w), ROW_SIZE_PROVISIONAL);
+	observe(&w, 0, 0, 0);
+	assert_int_equal(run(&w, 1, -1), 0);
+	assert_int_equal(stored_size(&w), ROW_SIZE_CONFIRMED);
+	fixture_fini(&w);
+}
+
+static void
+replicas_can_be_added_later(void **state)
+{
+	struct fixture w;
+
+	UNUSED(state);
+	fixture_init(&w, NO_OPINION, "{}", ROW("2", "\"min\": 2", ""));
+	run(&w, 3, -1);
+	set_field(&w, "spec", "{\"min\": 2, \"replicas\": 6}");
+	assert_int_equal(run(&w, 1, -1), 6);
+	assert_int_equal(stored_size(&w), ROW_SIZE_PROVISIONAL);
+	fixture_fini(&w);
+}
+
+static void
+first_proposal_is_not_limited_by_the_placeholder(void **state)
+{
+	struct fixture w;
+
+	UNUSED(state);
+	fixture_init(&w, SCALING "desired_replicas := 40 if input.metrics."
+	    "request_rate > 0\nelse := 1", "{}", ROW("2", "\"min\": 2", ""));
+	/* Without metrics, the minimum is not a decision. */
+	run(&w, 3, -1);
+	assert_int_equal(stored_size(&w), ROW_SIZE_UNKNOWN);
+	assert_int_equal(run(&w, 1, 100), 40);
+	assert_int_equal(stored_size(&w), ROW_SIZE_PROVISIONAL);
+	fixture_fini(&w);
+}
+
+static void
+restored_count_is_outdated(void **state)
+{
+	static const char *const rows[] = {
+		ROW("2", "\"replicas\": 2", DECIDED ", \"fence\": 9"),
+		/* The override has expired since the backup. */
+		ROW("2", "\"min\": 1", DECIDED ", \"fence\": 9, \"override\": {\"kind\": "
+		    "\"set\", \"replicas\": 2, \"time\": 5, \"until\": 6}"),
+		/* The target still existed, and had an override. */
+		ROW("2", "\"min\": 1", DECIDED ", \"status\": {\"override_time\": 5}"),
+	};
+
+	UNUSED(state);
+	for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
+		struct fixture w;
+
+		fixture_init(&w, NO_OPINION, "{}", rows[i]);
+		assert_int_equal(stored_size(&w), ROW_SIZE_OUTDATED);
+		run(&w, 1, -1);
+		assert_int_equal(w.result.size, ROW_SIZE_OUTDATED);
+		observe(&w, 12, 12, 12);
+		assert_int_equal(run(&w, 1, -1), 12);
+		assert_int_equal(w.result.size, ROW_SIZE_CONFIRMED);
+		fixture_fini(&w);
+	}
+}
+
+static void
+pause_does_not_confirm_a_placeholder(void **state)
+{
+	struct fixture w;
+
+	UNUSED(state);
+	fixture_init(&w, NO_OPINION, "{}", ROW("2", "\"min\": 2",
+	    ", \"override\": {\"kind\": \"pause\", \"replicas\": 2, \"time\": 5}"));
+	observe(&w, 9, 9, 9);
+	run(&w, 3, -1);
+	assert_int_equal(stored_size(&w), ROW_SIZE_UNKNOWN);
+	set_field(&w, "override", "null");
+	assert_int_equal(run(&w, 1, -1), 9);
+	fixture_fini(&w);
+}
+
+static void
+override_is_usable_only_while_it_lasts(void **state)
+{
+	struct fixture w;
+
+	UNUSED(state);
+	fixture_init(&w, NO_OPINION, "{}", ROW("3", "\"min\": 1",
+	    ", \"override\": {\"kind\": \"set\", \"replicas\": 3, \"time\": 5}"));
+	assert_int_equal(stored_size(&w), ROW_SIZE_CONFIRMED);
+	assert_int_equal(run(&w, 2, -1), 3);
+	assert_int_equal(stored_size(&w), ROW_SIZE_CONFIRMED);
+	set_field(&w, "override", "null");
+	assert_int_equal(stored_size(&w), ROW_SIZE_OUTDATED);
+	run(&w, 2, -1);
+	assert_int_equal(stored_size(&w), ROW_SIZE_OUTDATED);
+	fixture_fini(&w);
+}
+
+static void
+pending_replicas_do_not_multiply_a_ratio(void **state)
+{
+	struct fixture w;
+
+	UNUSED(state);
+	fixture_init(&w, SCALING "ratio := 2", AT_ONCE, ROW("4", "\"min\": 1", DECIDED));
+	for (uint32_t i = 0, n = 4; i < 100; i++) {
+		observe(&w, n, n, 4);
+		n = run(&w, 1, 100);
+		assert_int_equal(n, 8);
+	}
+	/* Replicas that the overload makes unready are not removed. */
+	observe(&w, 8, 8, 2);
+	assert_int_equal(run(&w, 10, 100), 8);
+	observe(&w, 8, 8, 0);
+	assert_int_equal(run(&w, 10, 100), 8);
+	assert_int_equal(w.result.failure, PIPELINE_UNDEFINED);
+	fixture_fini(&w);
+}
+
+static void
+unready_surge_is_neither_capacity_nor_stuck(void **state)
+{
+	struct fixture w;
+
+	UNUSED(state);
+	fixture_init(&w, SCALING "desired_replicas := input.metrics.request_rate / 10",
+	    "{}", ROW("12", "\"min\": 1", DECIDED));
+	observe(&w, 12, 15, 12);
+	assert_int_equal(run(&w, 40, 120), 12);
+	assert_false(w.result.stuck);
+	assert_int_equal(fixture_int(w.result.input, "current_replicas"), 12);
+	assert_int_equal(fixture_int(w.result.input, "existing_replicas"), 15);
+	assert_int_equal(fixture_int(w.result.input, "requested_replicas"), 12);
+	assert_int_equal(run(&w, 7, 140), 14);
+	fixture_fini(&w);
+}
+
+static void
+schedule_without_metrics_returns_to_min(void **state)
+{
+	struct fixture w;
+
+	UNUSED(state);
+	fixture_init(&w, NO_OPINION, "{}", ROW("2", SCHEDULE, ""));
+	assert_int_equal(run(&w, 40, -1), 5);
+	assert_int_equal(stored_size(&w), ROW_SIZE_PROVISIONAL);
+	assert_int_equal(run(&w, 1, -1), 2);
+	fixture_fini(&w);
+}
+
+static void
+schedule_with_missing_metrics_keeps_its_size(void **state)
+{
+	struct fixture w;
+
+	UNUSED(state);
+	fixture_init(&w, NO_OPINION, "{}", ROW("2", SCHEDULE, ""));
+	run(&w, 1, 100);
+	assert_int_equal(run(&w, 60, -1), 5);
+	fixture_fini(&w);
+	fixture_init(&w, NO_OPINION, "{}",
+	    ROW("2", SCHEDULE ", \"queries\": {\"depth\": \"up\"}", ""));
+	assert_int_equal(run(&w, 60, -1), 5);
+	fixture_fini(&w);
+}
+
+static void
+only_an_idle_target_goes_to_zero(void **state)
+{
+	struct fixture w;
+
+	UNUSED(state);
+	fixture_init(&w, SCALING "desired_replicas := 0", AT_ONCE,
+	    ROW("2", ZERO, DECIDED));
+	assert_int_equal(run(&w, 20, 1), 1);
+	assert_int_equal(run(&w, 7, 0), 0);
+	assert_int_equal(run(&w, 1, 1), 1);
+	fixture_fini(&w);
+}
+
+static void
+woken_target_stays_up_until_the_metrics_arrive(void **state)
+{
+	struct fixture w;
+
+	UNUSED(state);
+	fixture_init(&w, SCALING "desired_replicas := 0", AT_ONCE,
+	    ROW("0", ZERO, DECIDED));
+	assert_int_equal(run(&w, 2, 0), 0);
+	w.observed.woken = true;
+	assert_int_equal(run(&w, 1, 0), 1);
+	assert_false(w.result.memory_only);
+	w.observed.woken = false;
+	assert_int_equal(run(&w, 5, 0), 1);
+	assert_int_equal(run(&w, 1, 0), 0);
+	fixture_fini(&w);
+}
+
+int
+main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(hpa_is_not_emulated_for_an_slo_or_another_policy),
+		cmocka_unit_test(late_observation_is_adopted),
+		cmocka_unit_test(takeover_restarts_stabilization_at_the_live_size),
+		cmocka_unit_test(leaving_observe_mode_adopts_the_size),
+		cmocka_unit_test(tolerance_of_a_following_hpa_is_not_stuck),
+		cmocka_unit_test(observation_takes_precedence_over_replicas),
+		cmocka_unit_test(replicas_can_be_added_later),
+		cmocka_unit_test(first_proposal_is_not_limited_by_the_placeholder),
+		cmocka_unit_test(restored_count_is_outdated),
+		cmocka_unit_test(pause_does_not_confirm_a_placeholder),
+		cmocka_unit_test(override_is_usable_only_while_it_lasts),
+		cmocka_unit_test(pending_replicas_do_not_multiply_a_ratio),
+		cmocka_unit_test(unready_surge_is_neither_capacity_nor_stuck),
+		cmocka_unit_test(schedule_without_metrics_returns_to_min),
+		cmocka_unit_test(schedule_with_missing_metrics_keeps_its_size),
+		cmocka_unit_test(only_an_idle_target_goes_to_zero),
+		cmocka_unit_test(woken_target_stays_up_until_the_metrics_arrive),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
