@@ -89,6 +89,14 @@ def test_counts_of_all_runners_are_added_and_skips_have_reasons(toy):
         assert f"SKIPPED {line}" in output
 
 
+def test_size_is_reported_by_subsystem(toy):
+    write_script(toy / "src/base/a.c", "two\nthree")
+    (toy / "src/base/a.png").write_bytes(b"\0\n")
+    write_script(toy / "src/net/io/b.c", "two")
+    _, _, output = check(toy, {"plain": "exit 0"}, "test")
+    assert "lines: src 5, tests 0\nlines in src: base 3, net 2\n" in output
+
+
 def test_flaky_and_unfinished_tests_fail_the_run(toy):
     status, last, output = check(toy, {
         "flaky": FAILS_ONCE,

@@ -6,6 +6,7 @@ import itertools
 import json
 import os
 import re
+import runpy
 import shlex
 import subprocess
 
@@ -161,6 +162,12 @@ def test_configuration_reference_has_exactly_the_keys_of_the_daemons():
         keys |= set(re.findall(r"^#([a-z-]+):", example, re.M))
     cells = re.findall(r"^\| (`.*?) \|", read(PAGES["configuration"]), re.M)
     assert set(re.findall(r"`(.*?)`", " ".join(cells))) == keys
+
+
+def test_contrib_check_counts_every_kind_of_name():
+    size = runpy.run_path(os.path.join(SOURCE, "contrib/lib/check/size.py"))
+    counts = size["count_names"](BUILD)
+    assert min(counts.values()) > 10, counts
 
 
 def test_every_alert_and_problem_type_has_a_runbook():

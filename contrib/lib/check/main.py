@@ -8,6 +8,7 @@ import sys
 import threading
 import time
 
+import size
 import stages
 from results import SkipList, failure, read_log
 
@@ -91,6 +92,7 @@ class Run:
         """Prints every skip and failure, then the totals. Returns the exit status."""
         rows = [(stage, result) for stage, results in self.results.items()
                 for result in results]
+        print("\n== size\n" + size.report(stages.TOP, f"{stages.BUILD}/gcc"))
         print("\n== summary")
         for stage, seconds in list(self.seconds.items()):
             print(f"{seconds:6.0f} s  {stage}")
