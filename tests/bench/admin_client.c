@@ -24,10 +24,9 @@ bench_conn_open(struct bench_conn *conn, const char *address, struct pki *pki)
 			       clock_mono_ns() + CONNECT_S * NS_PER_S,
 			       &conn->link, &diag)) != OK)
 		return bench_fail(address, diag.text);
-	return bench_conn_queue(conn, WIRE_HELLO, (struct wire_field[]){
+	return bench_conn_queue(conn, WIRE_HELLO, FIELDS(
 	    { "protocol", value_int(WIRE_PROTOCOL) },
-	    { "program", value_string_c("bench") },
-	    { NULL, VALUE_UNDEF } });
+	    { "program", value_string_c("bench") }));
 }
 
 void

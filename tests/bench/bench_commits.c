@@ -62,20 +62,18 @@ put(struct bench *b, struct conn *conn, struct client *client)
 	hex_encode(random, sizeof(random), text);
 	snprintf(key, sizeof(key), "bench/load/pool/client-%zu", i);
 	arena_reset(b->arena);
-	labels = wire_object(b->arena, (struct wire_field[]){
-	    { "value", value_string_c(text) }, { NULL, VALUE_UNDEF } });
-	spec = wire_object(b->arena, (struct wire_field[]){
+	labels = OBJECT(b->arena,
+	    { "value", value_string_c(text) });
+	spec = OBJECT(b->arena,
 	    { "min", value_int(1) }, { "max", value_int(10) },
-	    { "labels", labels }, { NULL, VALUE_UNDEF } });
-	args = wire_object(b->arena, (struct wire_field[]){
-	    { "key", value_string_c(key) }, { "spec", spec },
-	    { NULL, VALUE_UNDEF } });
+	    { "labels", labels });
+	args = OBJECT(b->arena,
+	    { "key", value_string_c(key) }, { "spec", spec });
 	client->sent_ns = clock_mono_ns();
-	return bench_conn_queue(&conn->admin, WIRE_REQUEST, (struct wire_field[]){
+	return bench_conn_queue(&conn->admin, WIRE_REQUEST, FIELDS(
 	    { "id", value_int((int64_t)i + 1) },
 	    { "cmd", value_string_c("target put") },
-	    { "args", args },
-	    { NULL, VALUE_UNDEF } });
+	    { "args", args }));
 }
 
 /* Records the latency of a response and queues that client's next put. */

@@ -209,14 +209,13 @@ encode_report(size_t a, int64_t at_s, const struct shape *shapes,
 
 		list[i] = metric_bucket_to_value(arena, &bucket);
 	}
-	if (wire_encode_fields(WIRE_REPORT, (struct wire_field[]){
+	if (wire_encode_fields(WIRE_REPORT, FIELDS(
 	    { "agent", value_string(format_agent(agent, a)) },
 	    { "region", value_string_c("eu") },
 	    { "epoch", value_int(1) },
 	    { "seq", value_int(at_s) },
 	    { "time", value_int((at_s + 1) * NS_PER_S) },
-	    { "buckets", value_array(list, PER_AGENT) },
-	    { NULL, VALUE_UNDEF } }, str_from("", 0), buf, &diag) != OK)
+	    { "buckets", value_array(list, PER_AGENT) }), str_from("", 0), buf, &diag) != OK)
 		fprintf(stderr, "bench_metric_windows: %s\n", diag.text);
 	arena_free(arena);
 }

@@ -28,11 +28,10 @@ check_buckets(struct buckets *buckets, struct arena *arena)
 {
 	struct metric_report report;
 	struct diag diag = { 0 };
-	struct value fields = wire_object(arena, (struct wire_field[]){
+	struct value fields = OBJECT(arena,
 	    { "agent", value_string_c("a1") }, { "epoch", value_int(1) },
 	    { "seq", value_int(1) },
-	    { "buckets", buckets_flush(buckets, arena, 11) },
-	    { NULL, VALUE_UNDEF } });
+	    { "buckets", buckets_flush(buckets, arena, 11) });
 
 	must(metric_report_parse(arena, fields, &report, &diag) == OK);
 }

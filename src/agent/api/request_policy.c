@@ -220,12 +220,11 @@ build_input(const struct agent_api *api, struct arena *arena, struct str key,
 			.since_ns = row->since, .opens = row->opens,
 			.state = row->state };
 	row_input_read(local.frozen, &frozen);
-	circuit = wire_object(arena, (struct wire_field[]){
+	circuit = OBJECT(arena,
 	    { "state", row_enum_value(ROW_ENUM_state, (int)local.state) },
 	    { "since", time_text(arena, local.since_ns) },
-	    { "opens", wire_u64(arena, local.opens) },
-	    { NULL, VALUE_UNDEF } });
-	return value_copy(arena, wire_object(arena, (struct wire_field[]){
+	    { "opens", wire_u64(arena, local.opens) });
+	return value_copy(arena, OBJECT(arena,
 	    { "region", value_string_c(api->runtime->config->region) },
 	    { "namespace", value_string(parts[1]) },
 	    { "name", value_string(parts[3]) },
@@ -238,8 +237,7 @@ build_input(const struct agent_api *api, struct arena *arena, struct str key,
 	    { "metrics", map_or_empty(frozen.metrics) },
 	    { "window", frozen.window.raw },
 	    { "time", time_text(arena, now_ns) },
-	    { "request", request },
-	    { NULL, VALUE_UNDEF } }));
+	    { "request", request }));
 }
 
 /* Submits the check to the worker, where the circuits' namespaces take turns. Returns false

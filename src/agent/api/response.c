@@ -23,7 +23,7 @@ struct value
 agent_response_admission_value(const struct breakers *breakers, struct arena *arena,
     const struct admission_result *result)
 {
-	return wire_object(arena, (struct wire_field[]){
+	return OBJECT(arena,
 	    { "circuit", value_string(result->key) },
 	    { "state", row_enum_value(ROW_ENUM_state, (int)result->state) },
 	    { "allow", value_bool(result->allow) },
@@ -35,8 +35,7 @@ agent_response_admission_value(const struct breakers *breakers, struct arena *ar
 		(double)CIRCUIT_ALL) },
 	    { "limit", result->limit == 0 ? VALUE_UNDEF : value_int(result->limit) },
 	    { "settings", result->settings },
-	    { "local_breakers", local_breaker_status(breakers, arena, result->key) },
-	    { NULL, VALUE_UNDEF } });
+	    { "local_breakers", local_breaker_status(breakers, arena, result->key) });
 }
 
 void

@@ -186,13 +186,12 @@ concurrency_report(const struct breakers *breakers, struct arena *arena, struct 
 		const struct concurrency *c = e->data;
 
 		if (c->limit != 0)
-			list[n++] = wire_object(arena, (struct wire_field[]){
+			list[n++] = OBJECT(arena,
 			    { "key", value_string_c(arena_strdup(arena, c->key)) },
 			    { "limit", value_int(c->limit) },
 			    { "reason", value_string_c(arena_printf(arena, "calls queued up at the "
 				"service; latency %.0f ms, normally %.0f ms",
-				c->limiter.latency_ms, c->limiter.normal_ms)) },
-			    { NULL, VALUE_UNDEF } });
+				c->limiter.latency_ms, c->limiter.normal_ms)) });
 	}
 	return n;
 }
@@ -226,13 +225,11 @@ admission_limited_settings(struct arena *arena, const struct admission_result *r
 	if (result->limit == 0)
 		return result->settings;
 	call_settings_read(result->settings, &settings);
-	return value_merge(arena, wire_object(arena, (struct wire_field[]){
+	return value_merge(arena, OBJECT(arena,
 	    { "max_concurrency", value_int(settings.max_concurrency == 0 ? result->limit :
 		MIN(settings.max_concurrency, result->limit)) },
 	    { "retries", settings.retries.max == 0 ? VALUE_UNDEF :
-		wire_object(arena, (struct wire_field[]){ { "max", value_int(0) },
-		    { NULL, VALUE_UNDEF } }) },
-	    { NULL, VALUE_UNDEF } }),
+		OBJECT(arena, { "max", value_int(0) }) }),
 	    value_defined(result->settings) ? result->settings : value_object_from(NULL, 0));
 }
 

@@ -80,13 +80,12 @@ local_breaker_add_buckets(struct breakers *breakers, struct value buckets,
     int64_t now_ns)
 {
 	struct arena *arena = arena_new();
-	struct value fields = wire_object(arena, (struct wire_field[]){
+	struct value fields = OBJECT(arena,
 	    { "agent", value_string_c(breakers->runtime->config->id) },
 	    { "region", value_string_c(breakers->runtime->config->region) },
 	    { "epoch", wire_u64(arena, breakers->runtime->epoch) },
 	    { "seq", wire_u64(arena, breakers->local_report_seq++) },
-	    { "buckets", filter_buckets(breakers, arena, buckets, now_ns) },
-	    { NULL, VALUE_UNDEF } });
+	    { "buckets", filter_buckets(breakers, arena, buckets, now_ns) });
 	struct metric_report report;
 	struct diag diag = { 0 };
 
@@ -267,13 +266,12 @@ local_breaker_status(const struct breakers *breakers, struct arena *arena,
 		return VALUE_UNDEF;
 	tripped = local->trip.breaker.state != ROW_CLOSED && !local->trip.by_rate;
 	why = tripped ? local->reason : local->origin_reason;
-	return wire_object(arena, (struct wire_field[]){
+	return OBJECT(arena,
 	    { "state", row_enum_value(ROW_ENUM_state, (int)now.state) },
 	    { "decided_by", value_string_c(names[tripped ? ORIGIN_TRIP : local->origin]) },
 	    { "reason", value_string_c(why == NULL ? "" : arena_strdup(arena, why)) },
 	    { "opens", wire_u64(arena, local->opens) },
-	    { "until", now.state == ROW_CLOSED ? VALUE_UNDEF : value_int(now.until_ns) },
-	    { NULL, VALUE_UNDEF } });
+	    { "until", now.state == ROW_CLOSED ? VALUE_UNDEF : value_int(now.until_ns) });
 }
 
 struct value

@@ -168,11 +168,10 @@ deny(struct arena *arena, const struct admission_result *admission,
 	add_header(arena, ruling, "content-type", "application/json");
 	proxy_header_add(arena, &ruling->lists[OPA_HEADERS], "retry-after",
 	    proxy_retry_after_s(admission));
-	ruling->body = encode_json(arena, wire_object(arena, (struct wire_field[]){
+	ruling->body = encode_json(arena, OBJECT(arena,
 	    { "circuit", value_string(name) },
 	    { "state", row_enum_value(ROW_ENUM_state, (int)admission->state) },
-	    { "reason", value_string_c(admission->reason) },
-	    { NULL, VALUE_UNDEF } }));
+	    { "reason", value_string_c(admission->reason) }));
 }
 
 void
@@ -196,14 +195,13 @@ ext_authz_check_circuit(struct envoy *envoy, struct arena *arena, struct str nam
 	else
 		deny(arena, &admission, ruling);
 	/* The access log returns the circuit and generation to access_log.c. */
-	metadata = wire_object(arena, (struct wire_field[]){
+	metadata = OBJECT(arena,
 	    { "circuit", value_string(admission.key) },
 	    { "state", row_enum_value(ROW_ENUM_state, (int)admission.state) },
 	    { "generation", wire_u64(arena, admission.generation) },
 	    { "granted_retries", grant.retries },
 	    { "retry_after_max_s", grant.retry_after_max_s },
-	    { "revision", wire_u64(arena, state_cache_revision(envoy->cache)) },
-	    { NULL, VALUE_UNDEF } });
+	    { "revision", wire_u64(arena, state_cache_revision(envoy->cache)) });
 	ruling->metadata = policy_metadata.tag == VALUE_OBJECT ?
 	    value_merge(arena, policy_metadata, metadata) :
 	    metadata;

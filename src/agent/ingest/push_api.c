@@ -374,14 +374,13 @@ push_api_handle_outcomes(struct agent_ingest *ingest, struct arena *arena,
 		    diag);
 	if (e != OK)
 		return e;
-	*ret = wire_object(arena, (struct wire_field[]){
+	*ret = OBJECT(arena,
 	    { "accepted", wire_u64(arena, counts->accepted) },
 	    { "stale", wire_u64(arena, counts->stale) },
 	    { "dropped", wire_u64(arena, counts->dropped) },
 	    { "unknown", counts->n_unknown == 0 ? VALUE_UNDEF :
 		value_array(counts->unknown, counts->n_unknown) },
-	    { "reason", counts->full ? value_string_c(limit_reason) : VALUE_UNDEF },
-	    { NULL, VALUE_UNDEF } });
+	    { "reason", counts->full ? value_string_c(limit_reason) : VALUE_UNDEF });
 	return OK;
 }
 
@@ -583,11 +582,10 @@ push_api_handle_signals(struct agent_ingest *ingest, struct arena *arena,
 	counted = count_signals(ingest, arena, &gauges, now_ns, &ignored);
 	metric_add(ingest->runtime->metrics, METRIC_OUTCOMES_DROPPED, NULL, NULL,
 	    counted ? 0 : 1);
-	*ret = wire_object(arena, (struct wire_field[]){
+	*ret = OBJECT(arena,
 	    { "accepted", value_int(counted) },
 	    { "dropped", value_int(!counted) },
 	    { "unknown", ignored.unknown },
-	    { "reason", wire_text_c(ignored.reason) },
-	    { NULL, VALUE_UNDEF } });
+	    { "reason", wire_text_c(ignored.reason) });
 	return OK;
 }

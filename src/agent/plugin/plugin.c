@@ -166,12 +166,11 @@ send_call(struct plugin_call *call)
 	int64_t left_ns = request->until_ns - clock_boot_ns();
 	struct buf line = { 0 };
 
-	value_to_json(value_merge(call->arena, request->members, wire_object(call->arena,
-	    (const struct wire_field[]){ { "id", wire_u64(call->arena, call->id) },
+	value_to_json(value_merge(call->arena, request->members, OBJECT(call->arena,
+	    { "id", wire_u64(call->arena, call->id) },
 		{ "method", value_string_c(request->method) },
 		{ "deadline", request->until_ns == 0 ? VALUE_UNDEF :
-		    value_decimal((wall_ns + left_ns) / NS_PER_MS, 3) },
-		{ NULL, VALUE_UNDEF } })), JSON_COMPACT, &line);
+		    value_decimal((wall_ns + left_ns) / NS_PER_MS, 3) })), JSON_COMPACT, &line);
 	buf_add_byte(&line, '\n');
 	if (request->until_ns != 0 && left_ns <= 0)
 		fail_call(call, ERR_CANCELLED, "the request expired before it was sent");

@@ -120,13 +120,13 @@ batch_send(struct plugin_batch *batch)
 	for (size_t i = 0; i < batch->n; i++) {
 		const struct source *source = CONTAINER_OF(batch->polls[i], struct source, poll);
 
-		queries[i] = wire_object(arena, (struct wire_field[]){
+		queries[i] = OBJECT(arena,
 		    { "metric", value_string_c(source->metric) },
-		    { "selector", row_text(str_from_c(source->selector)) }, { NULL } });
+		    { "selector", row_text(str_from_c(source->selector)) });
 	}
 	batch->call = plugin_call(batch->plugin, &(struct plugin_request){ .method = "metrics",
-	    .members = wire_object(arena, (struct wire_field[]){
-		{ "queries", value_array(queries, batch->n) }, { NULL } }),
+	    .members = OBJECT(arena,
+		{ "queries", value_array(queries, batch->n) }),
 	    .done = on_response, .owner = batch });
 	arena_free(arena);
 }

@@ -109,10 +109,8 @@ serve_circuits(void *owner, const struct http_request *request,
 			&admission));
 	}
 	agent_response_write_json(response,
-	    wire_object(arena,
-		(struct wire_field[]){
-		    { "circuits", value_array(list.items, list.n) },
-		    { NULL, VALUE_UNDEF } }));
+	    OBJECT(arena,
+		    { "circuits", value_array(list.items, list.n) }));
 	agent_response_count(listeners->runtime->metrics, response);
 	arena_free(arena);
 }
@@ -272,8 +270,8 @@ serve_health(void *owner, const struct http_request *request,
 	if (!healthy && http_query(request, "live") == NULL)
 		response->status = 503;
 	agent_response_write_json(response,
-	    wire_object(arena,
-		(struct wire_field[]){ { "healthy", value_bool(healthy) },
+	    OBJECT(arena,
+		{ "healthy", value_bool(healthy) },
 		    /* Anonymous clients get no further fields. */
 		    { anonymous ? NULL : "agent",
 			value_string_c(listeners->runtime->config->id) },
@@ -282,8 +280,7 @@ serve_health(void *owner, const struct http_request *request,
 		    { "feed", agent_sync_status(listeners->sync, arena) },
 		    { "node", agent_sync_node_status(listeners->sync, arena) },
 		    { "policy",
-			bundle_cache_status(listeners->bundles, arena) },
-		    { NULL, VALUE_UNDEF } }));
+			bundle_cache_status(listeners->bundles, arena) }));
 	agent_response_count(listeners->runtime->metrics, response);
 	arena_free(arena);
 }

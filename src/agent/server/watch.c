@@ -61,7 +61,7 @@ status_value(struct arena *arena, const struct row_circuit *row,
 	/* Each watch is one process, which gets an equal part of the agent's limit. */
 	uint32_t limit = limiter_divide(result->limit, circuit->n_watches);
 
-	return wire_object(arena, (struct wire_field[]){
+	return OBJECT(arena,
 	    { "state", row_enum_value(ROW_ENUM_state, (int)result->state) },
 	    { "generation", wire_u64(arena, result->generation) },
 	    { "admit", result->allow ? value_int(100) :
@@ -72,8 +72,7 @@ status_value(struct arena *arena, const struct row_circuit *row,
 	    { "settings", result->settings },
 	    { "passive", result->passive ? value_bool(true) : VALUE_UNDEF },
 	    { "slow_ms", circuit->slow_ms != 0 ? value_int(circuit->slow_ms) : VALUE_UNDEF },
-	    { "instances", str_eq_c(row->spec.each, "instance") ? value_bool(true) : VALUE_UNDEF },
-	    { NULL, VALUE_UNDEF } });
+	    { "instances", str_eq_c(row->spec.each, "instance") ? value_bool(true) : VALUE_UNDEF });
 }
 
 /* Updates the circuit's status, which is empty if the circuit is unknown. */

@@ -667,7 +667,7 @@ bundle_cache_status(const struct bundle_cache *cache, struct arena *arena)
 {
 	bool ready = cache->current != NULL;
 
-	return wire_object(arena, (struct wire_field[]){
+	return OBJECT(arena,
 	    { "ready", value_bool(ready) },
 	    { "current", value_bool(ready && cache->error[0] == '\0' &&
 		strcmp(cache->wanted, cache->tried) == 0) },
@@ -677,8 +677,7 @@ bundle_cache_status(const struct bundle_cache *cache, struct arena *arena)
 		VALUE_UNDEF },
 	    { "external_bytes", ready ? wire_u64(arena, cache->external) :
 		VALUE_UNDEF },
-	    { "reason", row_text(str_from_c(cache->error)) },
-	    { NULL, VALUE_UNDEF } });
+	    { "reason", row_text(str_from_c(cache->error)) });
 }
 
 void

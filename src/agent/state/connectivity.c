@@ -187,14 +187,12 @@ connectivity_status(const struct connectivity *connectivity, struct arena *arena
 	if (silence_s(connectivity) < DIAGNOSE_AFTER_S)
 		return VALUE_UNDEF;
 	for (size_t i = 0; i < connectivity->runtime->n_controllers; i++)
-		rows[i] = wire_object(arena,
-		    (struct wire_field[]){
+		rows[i] = OBJECT(arena,
 			{ "controller",
 			    value_string_c(connectivity->runtime->controllers[i]) },
 			{ "reason",
 			    value_string_c(arena_strdup(arena,
-				describe_controller(connectivity, i))) },
-			{ NULL, VALUE_UNDEF } });
+				describe_controller(connectivity, i))) });
 	return value_array(rows, (uint32_t)connectivity->runtime->n_controllers);
 }
 

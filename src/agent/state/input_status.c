@@ -185,8 +185,8 @@ list_input(struct listing *out, struct str name_text, const char *error_text)
 	if (out->bytes > NODE_STATUS_BYTES_MAX)
 		out->n_omitted++;
 	else
-		avec_push(out->arena, &out->items, wire_object(out->arena, (struct wire_field[]){
-		    { "name", name }, { "error", error }, { NULL, VALUE_UNDEF } }));
+		avec_push(out->arena, &out->items, OBJECT(out->arena,
+		    { "name", name }, { "error", error }));
 }
 
 static void
@@ -244,9 +244,9 @@ input_status_describe(const struct input_status *inputs, struct value status,
 		.n_omitted = limited.n_omitted };
 	list_inputs(&sources, &inputs->sources, true);
 	list_inputs(&sources, &inputs->sources, false);
-	return value_merge(arena, status, wire_object(arena, (struct wire_field[]){
+	return value_merge(arena, status, OBJECT(arena,
 	    { "sources", value_array(sources.items.items, sources.items.n) },
 	    { "unknown", value_array(unknown.items.items, unknown.items.n) },
 	    { "limited", value_array(limited.items.items, limited.items.n) },
-	    { "omitted", wire_u64(arena, sources.n_omitted) }, { NULL, VALUE_UNDEF } }));
+	    { "omitted", wire_u64(arena, sources.n_omitted) }));
 }

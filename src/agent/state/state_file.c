@@ -34,15 +34,14 @@ state_file_encode(const struct state_record *record, struct buf *file)
 	struct buf body = { 0 };
 	char header[HEADER_MAX];
 
-	value_to_msgpack(wire_object(arena, (struct wire_field[]){
+	value_to_msgpack(OBJECT(arena,
 	    { "cluster", value_string(record->cluster) },
 	    { "timeline", wire_u64(arena, record->timeline) },
 	    { "revision", wire_u64(arena, record->revision) },
 	    { "previous", wire_u64(arena, record->previous) },
 	    { "summary", value_bool(record->summary) },
 	    { "lossy", value_bool(record->lossy) },
-	    { "rows", record->rows },
-	    { NULL, VALUE_UNDEF } }), &body);
+	    { "rows", record->rows }), &body);
 	buf_add(file, header, format_header(buf_str(&body), header));
 	buf_add_str(file, buf_str(&body));
 	buf_fini(&body);

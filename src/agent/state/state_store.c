@@ -70,10 +70,10 @@ list_rows(const struct state_cache *cache, const struct map *ids, struct arena *
 
 		if (row != NULL && row->parent_id_len != 0)
 			continue;
-		rows[n++] = wire_object(arena, (struct wire_field[]){
+		rows[n++] = OBJECT(arena,
 		    { "kind", value_string(str_from(e->key.p, space)) },
 		    { "key", value_string(str_from(e->key.p + space + 1, e->key.len - space - 1)) },
-		    { "value", row == NULL ? VALUE_NIL : row->value }, { NULL, VALUE_UNDEF } });
+		    { "value", row == NULL ? VALUE_NIL : row->value });
 	}
 	return value_array(rows, n);
 }

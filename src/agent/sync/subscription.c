@@ -858,7 +858,7 @@ agent_sync_status(const struct agent_sync *sync, struct arena *arena)
 {
 	const struct subscription *sub = sync->subscription;
 
-	return wire_object(arena, (struct wire_field[]){
+	return OBJECT(arena,
 	    { "controller", value_string_c(
 		sync->runtime->controllers[sub->controller]) },
 	    { "fresh", value_bool(connectivity_has_leader(sync->connectivity)) },
@@ -873,8 +873,7 @@ agent_sync_status(const struct agent_sync *sync, struct arena *arena)
 		(connectivity_id_is_taken(sync->connectivity) &&
 		!sub->awaits_old_lease) ? value_bool(true) : VALUE_UNDEF },
 	    { "members", value_copy(arena, check_in_members(sync)) },
-	    { "connection_errors", connectivity_status(sync->connectivity, arena) },
-	    { NULL, VALUE_UNDEF } });
+	    { "connection_errors", connectivity_status(sync->connectivity, arena) });
 }
 
 void

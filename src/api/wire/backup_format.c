@@ -17,13 +17,13 @@ wire_backup_begin(const struct wire_backup *header, struct buf *out)
 	struct arena *arena = arena_new();
 	struct buf bytes = { 0 };
 
-	value_to_msgpack(wire_object(arena, (const struct wire_field[]){
+	value_to_msgpack(OBJECT(arena,
 	    { "cluster", value_string(header->cluster) },
 	    { "ancestors", header->ancestors },
 	    { "program", value_string(header->program) },
 	    { "timeline", wire_u64(arena, header->timeline) },
 	    { "revision", wire_u64(arena, header->revision) },
-	    { "time", value_int(header->time) }, { NULL } }), &bytes);
+	    { "time", value_int(header->time) }), &bytes);
 	arena_free(arena);
 	buf_add_str(out, BACKUP_MAGIC);
 	buf_add_u32(out, REGENT_FORMAT_BACKUP);

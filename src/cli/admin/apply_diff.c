@@ -84,11 +84,9 @@ change_fields_value(const struct object_change *change, struct arena *arena)
 	for (size_t i = 0; i < change->fields.n; i++) {
 		const struct change_field *field = &change->fields.items[i];
 
-		fields[i] = wire_object(arena,
-		    (struct wire_field[]){
+		fields[i] = OBJECT(arena,
 			{ "field", value_string_c(field->path) },
-			{ "before", field->before }, { "after", field->after },
-			{ NULL, VALUE_UNDEF } });
+			{ "before", field->before }, { "after", field->after });
 	}
 	return value_array(fields, change->fields.n);
 }

@@ -44,11 +44,10 @@ request_args(const struct call *call)
 {
 	const struct decisions_options *options = call->options;
 
-	return wire_object(call->arena, (struct wire_field[]){
+	return OBJECT(call->arena,
 	    { "region", wire_text_c(options->region) },
 	    { "target", wire_text_c(options->target) },
-	    { "only_changes", value_bool(shows_only_changes(options)) },
-	    { NULL, VALUE_UNDEF } });
+	    { "only_changes", value_bool(shows_only_changes(options)) });
 }
 
 /* Fetches the newest rows. Without --limit, prints a notice if there are more. */
@@ -112,11 +111,10 @@ follow_decisions(const struct call *call)
 	if (code != EXIT_OK)
 		return code;
 	code = client_send_request(client, "decisions", value_merge(call->arena,
-	    request_args(call), wire_object(call->arena, (struct wire_field[]){
+	    request_args(call), OBJECT(call->arena,
 	    { "limit", wire_u64(call->arena, options->limit == 0 ? DEFAULT_LIMIT :
 		options->limit) },
-	    { "follow", value_bool(true) },
-	    { NULL, VALUE_UNDEF } })), STR(""));
+	    { "follow", value_bool(true) })), STR(""));
 	while (code == EXIT_OK && (first || response.more)) {
 		struct arena *arena = arena_new();
 

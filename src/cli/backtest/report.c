@@ -47,19 +47,18 @@ difference_value(struct arena *arena,
 {
 	if (difference->tick_ns == 0)
 		return VALUE_UNDEF;
-	return wire_object(arena,
-	    (struct wire_field[]){ { "time", value_int(difference->tick_ns) },
+	return OBJECT(arena,
+	    { "time", value_int(difference->tick_ns) },
 		{ "baseline", value_int(difference->baseline) },
 		{ "candidate", value_int(difference->candidate) },
-		{ "reason", value_string_c(difference->reason) },
-		{ NULL, VALUE_UNDEF } });
+		{ "reason", value_string_c(difference->reason) });
 }
 
 static struct value
 target_value(struct arena *arena, const struct backtest_target *target)
 {
-	return wire_object(arena,
-	    (struct wire_field[]){ { "key", value_string(target->key) },
+	return OBJECT(arena,
+	    { "key", value_string(target->key) },
 		{ "actual", figures_value(arena, &target->recorded.stats) },
 		{ "baseline", figures_value(arena, &target->baseline.stats) },
 		{ "candidate", figures_value(arena, &target->candidate.stats) },
@@ -67,8 +66,7 @@ target_value(struct arena *arena, const struct backtest_target *target)
 		{ "differing_minutes",
 		    metric_round(arena, target->divergent_minutes) },
 		{ "first", difference_value(arena, &target->first) },
-		{ "last", difference_value(arena, &target->last) },
-		{ NULL, VALUE_UNDEF } });
+		{ "last", difference_value(arena, &target->last) });
 }
 
 static struct value
@@ -77,8 +75,7 @@ coverage_value(struct arena *arena, const struct replay_report *report)
 	const struct backtest_coverage *coverage = &report->known;
 	int64_t length_s = coverage->to_s - coverage->from_s;
 
-	return wire_object(arena,
-	    (struct wire_field[]){
+	return OBJECT(arena,
 		{ "from", value_int(coverage->from_s * NS_PER_S) },
 		{ "to", value_int(coverage->to_s * NS_PER_S) },
 		{ "every_s", value_int(report->period_s) },
@@ -92,8 +89,7 @@ coverage_value(struct arena *arena, const struct replay_report *report)
 		{ "gap_from",
 		    coverage->gap_s == 0 ?
 			VALUE_UNDEF :
-			value_int(coverage->gap_from_s * NS_PER_S) },
-		{ NULL, VALUE_UNDEF } });
+			value_int(coverage->gap_from_s * NS_PER_S) });
 }
 
 struct value
@@ -104,15 +100,14 @@ replay_value(struct arena *arena, const struct replay_report *report)
 
 	for (size_t i = 0; i < report->n_targets; i++)
 		rows[i] = target_value(arena, &report->targets[i]);
-	return wire_object(arena,
-	    (struct wire_field[]){ { "policy", value_string_c(report->policy) },
+	return OBJECT(arena,
+	    { "policy", value_string_c(report->policy) },
 		{ "region", value_string_c(report->region) },
 		{ "actual", totals_value(arena, &report->actual) },
 		{ "baseline", totals_value(arena, &report->baseline) },
 		{ "candidate", totals_value(arena, &report->candidate) },
 		{ "signals", coverage_value(arena, report) },
-		{ "targets", value_array(rows, report->n_targets) },
-		{ NULL, VALUE_UNDEF } });
+		{ "targets", value_array(rows, report->n_targets) });
 }
 
 /* -- Divergent targets ---------------------------------------------------- */
@@ -154,8 +149,7 @@ table_row(struct arena *arena, const struct backtest_target *target,
 {
 	bool first = difference == &target->first;
 
-	return wire_object(arena,
-	    (struct wire_field[]){
+	return OBJECT(arena,
 		{ "key",
 		    first ? value_string(target->key) : value_string_c("") },
 		{ "changes",
@@ -164,8 +158,7 @@ table_row(struct arena *arena, const struct backtest_target *target,
 		{ "differences",
 		    first ? wire_u64(arena, target->n_divergences) :
 			    value_string_c("") },
-		{ "difference", difference_value(arena, difference) },
-		{ NULL, VALUE_UNDEF } });
+		{ "difference", difference_value(arena, difference) });
 }
 
 static void

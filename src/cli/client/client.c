@@ -590,12 +590,11 @@ client_list(const struct client_options *options, struct arena *arena,
 		return code;
 	do {
 		code = client_send_request(client, cmd, value_merge(arena, args,
-		    wire_object(arena, (struct wire_field[]){
+		    OBJECT(arena,
 		    { "cursor", response.next.len == 0 ? VALUE_UNDEF :
 			value_string(response.next) },
 		    { "limit", limit == 0 ? VALUE_UNDEF :
-			wire_u64(arena, limit - rows.n) },
-		    { NULL, VALUE_UNDEF } })), STR(""));
+			wire_u64(arena, limit - rows.n) })), STR(""));
 		if (code == EXIT_OK)
 			code = client_wait_response(client, false, &response);
 		for (uint32_t i = 0; code == EXIT_OK && i < response.result.len;

@@ -185,17 +185,16 @@ print_json(const struct doctor *doctor, bool ok)
 	for (size_t i = 0; i < doctor->checks.n; i++) {
 		const struct doctor_check *check = &doctor->checks.items[i];
 
-		items[i] = wire_object(arena, (struct wire_field[]){
+		items[i] = OBJECT(arena,
 		    { "result", value_string_c(result_names[check->result]) },
 		    { "section", value_string_c(sections[check->section].name) },
 		    { "type", wire_text(check->type) }, { "summary", wire_text_c(check->summary) },
 		    { "cause", wire_text_c(check->cause) },
 		    { "remedy", wire_text_c(check->remedy) },
-		    { "command", wire_text_c(check->command) }, { NULL, VALUE_UNDEF } });
+		    { "command", wire_text_c(check->command) });
 	}
-	show_value(&doctor->options->client, wire_object(arena, (struct wire_field[]){
-	    { "ok", value_bool(ok) }, { "checks", value_array(items, doctor->checks.n) },
-	    { NULL, VALUE_UNDEF } }));
+	show_value(&doctor->options->client, OBJECT(arena,
+	    { "ok", value_bool(ok) }, { "checks", value_array(items, doctor->checks.n) }));
 }
 
 enum exit_code

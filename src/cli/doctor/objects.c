@@ -27,8 +27,8 @@ static struct client_response
 send_check(struct doctor *doctor, const struct manifest_object *object, bool new_region)
 {
 	return doctor_call(doctor, object->kind == ROW_TARGET ? "target check" : "circuit check",
-	    (struct wire_field[]){ { "key", value_string(object->key) }, { "spec", object->spec },
-		{ "create_region", value_bool(new_region) }, { NULL, VALUE_UNDEF } });
+	    FIELDS({ "key", value_string(object->key) }, { "spec", object->spec },
+		{ "create_region", value_bool(new_region) }));
 }
 
 /* Metrics */
@@ -244,8 +244,7 @@ check_actuator(struct doctor *doctor, struct str key, const struct row_target_sp
 static struct client_response
 explain(struct doctor *doctor, struct str key)
 {
-	return doctor_call(doctor, "explain", (struct wire_field[]){ { "key", value_string(key) },
-	    { NULL, VALUE_UNDEF } });
+	return doctor_call(doctor, "explain", FIELDS({ "key", value_string(key) }));
 }
 
 static void

@@ -127,7 +127,8 @@ write_secret(struct sync *sync, struct secret *secret, struct value data, const 
 	struct value version = k8s_field(secret->current, "metadata.resourceVersion");
 	struct value metadata = OBJECT(sync->arena, { "name", value_string_c(secret->name) },
 	    { "resourceVersion", version },
-	    { "labels", OBJECT(sync->arena, { "app.kubernetes.io/name", value_string_c("regent") }) },
+	    { "labels",
+		OBJECT(sync->arena, { "app.kubernetes.io/name", value_string_c("regent") }) },
 	    { "annotations", OBJECT(sync->arena, { INPUTS, wire_text_c(inputs) }) });
 	bool exists = value_defined(secret->current);
 	enum err e = call_api(sync, (struct k8s_request){
@@ -288,7 +289,8 @@ sync_front_proxy(struct sync *sync)
 	    "data.requestheader-allowed-names"), &limits, &names, NULL) == OK &&
 	    names.tag == VALUE_ARRAY && names.len != 0)
 		name = names.items[0];
-	return write_secret(sync, &secret, OBJECT(sync->arena, { "ca.crt", ca }, { "name", name }), NULL);
+	return write_secret(sync, &secret, OBJECT(sync->arena, { "ca.crt", ca }, { "name", name }),
+	    NULL);
 }
 
 static enum err
@@ -298,10 +300,13 @@ sync_api_service(struct sync *sync)
 	char *bundle = arena_alloc(sync->arena, 4 * (len / 3 + 1) + 1);
 
 	EVP_EncodeBlock((unsigned char *)bundle, (const unsigned char *)sync->ca_pem, (int)len);
-	return call_api(sync, (struct k8s_request){ .verb = K8S_MERGE_PATCH,
-	    .api_version = "apiregistration.k8s.io/v1", .resource = "apiservices",
-	    .name = sync->options->api_service },
-	    OBJECT(sync->arena, { "spec", OBJECT(sync->arena, { "caBundle", value_string_c(bundle) }) }));
+	return call_api(sync,
+	    (struct k8s_request){ .verb = K8S_MERGE_PATCH,
+		.api_version = "apiregistration.k8s.io/v1",
+		.resource = "apiservices",
+		.name = sync->options->api_service },
+	    OBJECT(sync->arena,
+		{ "spec", OBJECT(sync->arena, { "caBundle", value_string_c(bundle) }) }));
 }
 
 /* -- Command --------------------------------------------------------------- */

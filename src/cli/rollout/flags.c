@@ -35,8 +35,8 @@ rollout_flags_add_args(const struct rollout_flags *flags, struct arena *arena,
 	}
 	if (flags->approve != NULL && flags->approve[0] == '\0')
 		return client_error(EXIT_USAGE, "--approve requires a reason");
-	*args = value_merge(arena, *args, wire_object(arena, (struct wire_field[]){
+	*args = value_merge(arena, *args, OBJECT(arena,
 	    { "rules", rules.len == 0 ? VALUE_UNDEF : rules },
-	    { "approve", wire_text_c(flags->approve) }, { NULL, VALUE_UNDEF } }));
+	    { "approve", wire_text_c(flags->approve) }));
 	return EXIT_OK;
 }

@@ -85,10 +85,10 @@ finish(struct waiter *w, enum exit_code code, const char *state, const char *nex
 	buf_printf(&w->out, "  regent %s --region " STR_FMT "\n", next_command,
 	    STR_ARG(str_eq_c(w->started.region, "*") ? STR("'*'") : w->started.region));
 	w->code = code;
-	w->result = wire_object(w->arena, (struct wire_field[]){
+	w->result = OBJECT(w->arena,
 	    { "region", value_string(w->started.region) },
 	    { "version", wire_u64(w->arena, w->started.version) },
-	    { "state", value_string_c(state) }, { NULL, VALUE_UNDEF } });
+	    { "state", value_string_c(state) });
 }
 
 static void
@@ -141,8 +141,8 @@ on_replaced(struct waiter *w, uint64_t active, uint64_t successor)
 static enum exit_code
 poll_once(struct waiter *w, struct arena *arena)
 {
-	struct value response = VALUE_UNDEF, args = wire_object(arena, (struct wire_field[]){
-	    { "region", value_string(w->started.region) }, { NULL, VALUE_UNDEF } });
+	struct value response = VALUE_UNDEF, args = OBJECT(arena,
+	    { "region", value_string(w->started.region) });
 	enum exit_code code = client_call(&w->client, arena, "rollout list", args, STR(""),
 	    &response);
 	struct row_version active = { 0 };

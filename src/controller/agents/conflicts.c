@@ -84,13 +84,12 @@ agent_conflicts_list(const struct agent_registry *registry, struct arena *arena)
 		}
 		if (!conflict->confirmed || ++*n > CONFLICTS_LISTED_MAX)
 			continue;
-		avec_push(arena, &rows, value_copy(arena, wire_object(arena,
-		    (struct wire_field[]){ { "region", value_string(region) },
+		avec_push(arena, &rows, value_copy(arena, OBJECT(arena,
+		    { "region", value_string(region) },
 			{ "agent", value_string_c(conflict->key + region.len + 1) },
 			{ "text", value_string_c(*n < CONFLICTS_LISTED_MAX ?
 			    conflict->text : arena_printf(arena, "%s (Further agents "
-			    "of this region are not listed.)", conflict->text)) },
-			{ NULL, VALUE_UNDEF } })));
+			    "of this region are not listed.)", conflict->text)) })));
 	}
 	map_fini(&counts);
 	return value_array(rows.items, rows.n);

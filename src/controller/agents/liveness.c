@@ -225,8 +225,7 @@ agent_registry_describe(const struct agent_registry *registry,
 
 	if (liveness == NULL && skew_s == 0 && failed == 0)
 		return VALUE_UNDEF;
-	return wire_object(arena,
-	    (struct wire_field[]){
+	return OBJECT(arena,
 		{ "last_seen_ms",
 		    liveness == NULL ?
 			VALUE_UNDEF :
@@ -252,8 +251,7 @@ agent_registry_describe(const struct agent_registry *registry,
 		{ "stopped", liveness != NULL && liveness->left ? value_bool(true) : VALUE_UNDEF },
 		{ "hooks_failed",
 		    failed == 0 ? VALUE_UNDEF : wire_u64(arena, failed) },
-		{ "skew_s", skew_s == 0 ? VALUE_UNDEF : value_int(skew_s) },
-		{ NULL, VALUE_UNDEF } });
+		{ "skew_s", skew_s == 0 ? VALUE_UNDEF : value_int(skew_s) });
 }
 
 bool

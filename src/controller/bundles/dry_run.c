@@ -109,9 +109,9 @@ evaluate_all(const struct dry_run_ctx *ctx)
 		versions[AFTER] = ctx->options->spec != NULL ? versions[BEFORE] :
 		    compile(ctx, p, AFTER);
 		if (ctx->options->spec == NULL && versions[AFTER].policy == NULL)
-			return wire_object(ctx->arena, (struct wire_field[]){ { "findings",
+			return OBJECT(ctx->arena, { "findings",
 			    error_findings(ctx->arena, ROW_VERDICT_FAILED,
-				"the policy would not compile") }, { NULL, VALUE_UNDEF } });
+				"the policy would not compile") });
 		add_objects(ctx, ROW_TARGET, p->targets, versions, &objects);
 		add_objects(ctx, ROW_CIRCUIT, p->circuits, versions, &objects);
 	}

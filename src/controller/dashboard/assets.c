@@ -43,12 +43,11 @@ dashboard_serve_oidc(const struct runtime *rt, struct http_response *response)
 		return;
 	}
 	response->arena = arena_new();
-	value_to_json(wire_object(response->arena, (struct wire_field[]){
+	value_to_json(OBJECT(response->arena,
 	    { "client_id", value_string_c(rt->config->oidc.audience) },
 	    { "scope", value_string_c(rt->config->oidc.scopes) },
 	    { "authorization_endpoint", value_string_c(endpoints->authorization) },
-	    { "token_endpoint", value_string_c(endpoints->token) },
-	    { NULL, VALUE_UNDEF } }), JSON_COMPACT, &response->body);
+	    { "token_endpoint", value_string_c(endpoints->token) }), JSON_COMPACT, &response->body);
 }
 
 void

@@ -23,14 +23,13 @@ version_value(struct arena *arena, struct value row)
 	struct row_version version;
 
 	row_version_read(row, &version);
-	return wire_object(arena, (struct wire_field[]){
+	return OBJECT(arena,
 	    { "version", wire_u64(arena, version.version) },
 	    { "time", value_int(version.time / NS_PER_S) },
 	    { "user", row_text(version.user) },
 	    { "note", row_text(version.note) },
 	    { "from", row_text(version.from) },
-	    { "size", wire_u64(arena, version.size) },
-	    { NULL, VALUE_UNDEF } });
+	    { "size", wire_u64(arena, version.size) });
 }
 
 /* Returns the versions of one region, newest first. */
@@ -48,14 +47,13 @@ region_value(struct arena *arena, const struct row_active *active,
 		if (str_eq(version.region, region))
 			list[n++] = version_value(arena, versions.items[i]);
 	}
-	return wire_object(arena, (struct wire_field[]){
+	return OBJECT(arena,
 	    { "active", active->version == 0 ? VALUE_UNDEF :
 		wire_u64(arena, active->version) },
 	    { "since", active->version == 0 ? VALUE_UNDEF :
 		value_int(active->time / NS_PER_S) },
 	    { "versions", value_array(list, n) },
-	    { "rollout", rollout_for_display(arena, &active->rollout) },
-	    { NULL, VALUE_UNDEF } });
+	    { "rollout", rollout_for_display(arena, &active->rollout) });
 }
 
 static struct value
@@ -331,7 +329,7 @@ agent_value(struct request *request, const struct row_agent *row,
 
 	for (size_t i = 0; i < n; i++)
 		items[i] = problem_to_value(details->problems[i], arena);
-	return wire_object(arena, (struct wire_field[]){
+	return OBJECT(arena,
 	    { "agent", value_string(row->agent) },
 	    { "region", value_string(row->region) },
 	    { "program", row_text(row->program) },
@@ -339,8 +337,7 @@ agent_value(struct request *request, const struct row_agent *row,
 		AGENT_KEY(row->region, row->agent)) },
 	    { "actuates", value_array(details->targets, listed) },
 	    { "actuates_omitted", wire_u64(arena, details->n_targets - listed) },
-	    { "problems", value_array(items, n) },
-	    { NULL, VALUE_UNDEF } });
+	    { "problems", value_array(items, n) });
 }
 
 /* Counts the agents by version and region, as rows [program, region, count]. */
@@ -404,13 +401,12 @@ agents_done(void *data)
 				avec_push(arena, &list, agent_value(request, &row, details));
 		}
 	map_fini(&agents->details);
-	request_done(request, wire_object(arena, (struct wire_field[]){
+	request_done(request, OBJECT(arena,
 	    { "count", value_int(agents->rows.len) },
 	    { "with_problems", wire_u64(arena, with_problems) },
 	    { "versions", versions_value(arena, agents->rows) },
 	    { "agents", value_array(list.items, list.n) },
-	    { "omitted", wire_u64(arena, matching - list.n) },
-	    { NULL, VALUE_UNDEF } }), 0);
+	    { "omitted", wire_u64(arena, matching - list.n) }), 0);
 }
 
 static void

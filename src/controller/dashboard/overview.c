@@ -10,7 +10,7 @@ alert_value(const struct problem *problem, struct arena *arena)
 {
 	const struct problem_type_info *type = &problem_types[problem->type];
 
-	return value_copy(arena, wire_object(arena, (struct wire_field[]){
+	return value_copy(arena, OBJECT(arena,
 	    { "type", value_string_c(type->name) },
 	    { "severity", value_int(type->severity) },
 	    { "status", value_string_c(problem->label) },
@@ -24,8 +24,7 @@ alert_value(const struct problem *problem, struct arena *arena)
 	    { "summary", value_string_c(problem->summary) },
 	    { "cause", value_string_c(problem->cause) },
 	    { "remedy", value_string_c(problem->remedy) },
-	    { "command", value_string_c(problem->command) },
-	    { NULL, VALUE_UNDEF } }));
+	    { "command", value_string_c(problem->command) }));
 }
 
 static enum err
@@ -45,13 +44,12 @@ build_overview(struct response_ctx *ctx, struct value *ret, struct diag *diag)
 		return e;
 	for (size_t i = 0; i < report.n; i++)
 		alerts[i] = alert_value(report.problems[i], arena);
-	*ret = wire_object(arena, (struct wire_field[]){
+	*ret = OBJECT(arena,
 	    { "time", value_int(ctx->now_s) },
 	    { "revision", wire_u64(arena, replica_revision(dashboard->replica)) },
 	    { "alerts", value_array(alerts, report.n) },
 	    { "annotations", annotations },
-	    { "groups", status_cache_list_groups(dashboard->status_cache, arena) },
-	    { NULL, VALUE_UNDEF } });
+	    { "groups", status_cache_list_groups(dashboard->status_cache, arena) });
 	summary = health_summary(dashboard->health, &report, ctx->filter.access, arena);
 	for (uint32_t i = 0; i < summary.len; i++)
 		*ret = value_object_with(arena, *ret, summary.pairs[i].key, summary.pairs[i].val);

@@ -113,7 +113,7 @@ decision_value(struct arena *arena, const struct row_decision *row)
 	struct row_breaker_state breaker;
 
 	row_breaker_state_read(row->circuit, &breaker);
-	return wire_object(arena, (struct wire_field[]){
+	return OBJECT(arena,
 	    { "key", value_string(row->key) },
 	    { "time", value_int(row->time / NS_PER_S) },
 	    { "before", row->before },
@@ -121,8 +121,7 @@ decision_value(struct arena *arena, const struct row_decision *row)
 		wire_u64(arena, row->desired) :
 		!breaker.known || breaker.raw.len == 0 ? VALUE_UNDEF :
 		row_enum_value(ROW_ENUM_state, (int)breaker.state) },
-	    { "reason", row_text(row->reason) },
-	    { NULL, VALUE_UNDEF } });
+	    { "reason", row_text(row->reason) });
 }
 
 static void

@@ -142,13 +142,11 @@ decided_value(struct arena *arena, const struct status_object *object,
 static struct value
 override_value(struct arena *arena, const struct row_override *override)
 {
-	return !override->known ? VALUE_UNDEF : wire_object(arena,
-	    (struct wire_field[]){
+	return !override->known ? VALUE_UNDEF : OBJECT(arena,
 	    { "user", row_text(override->user) },
 	    { "note", row_text(override->note) },
 	    { "until", time_value(override->until == INT64_MAX ? 0 :
-		override->until / NS_PER_S) },
-	    { NULL, VALUE_UNDEF } });
+		override->until / NS_PER_S) });
 }
 
 static struct value
@@ -165,8 +163,7 @@ object_value(struct response_ctx *ctx, const struct status_object *object,
 	const struct row_override *stop = is_circuit ? &circuit.stop : &target.stop;
 
 	read_object_row(ctx, object, &target, &circuit);
-	return wire_object(arena,
-	    (struct wire_field[]){
+	return OBJECT(arena,
 		{ "key", value_string_c(arena_strdup(arena, object->key)) },
 		{ "circuit", value_bool(is_circuit) },
 		{ "alert",
@@ -201,8 +198,7 @@ object_value(struct response_ctx *ctx, const struct status_object *object,
 		{ "signals",
 		    is_circuit ? chart_series_read(&object->metrics, span,
 				     "error_rate", arena) :
-				 VALUE_UNDEF },
-		{ NULL, VALUE_UNDEF } });
+				 VALUE_UNDEF });
 }
 
 static enum err
@@ -230,13 +226,12 @@ build_objects(struct response_ctx *ctx, struct value *ret, struct diag *diag)
 	rows = arena_array(arena, n, sizeof(*rows));
 	for (size_t i = 0; i < n; i++)
 		rows[i] = object_value(ctx, list[i], &span);
-	*ret = wire_object(arena, (struct wire_field[]){
+	*ret = OBJECT(arena,
 	    { "from", value_int(span.from_s) },
 	    { "to", value_int(span.to_s) },
 	    { "step", value_int(span.step_s) },
 	    { "objects", value_array(rows, n) },
-	    { "next", row_text(next) },
-	    { NULL, VALUE_UNDEF } });
+	    { "next", row_text(next) });
 	return OK;
 }
 
@@ -321,7 +316,7 @@ build_series(struct response_ctx *ctx, struct value *ret, struct diag *diag)
 	if (object->kind == ROW_CIRCUIT)
 		use_commit_times(ctx, &all);
 	read_object_row(ctx, object, &target, &circuit);
-	*ret = wire_object(arena, (struct wire_field[]){
+	*ret = OBJECT(arena,
 	    { "from", value_int(span.from_s) },
 	    { "to", value_int(span.to_s) },
 	    { "step", value_int(span.step_s) },
@@ -333,13 +328,10 @@ build_series(struct response_ctx *ctx, struct value *ret, struct diag *diag)
 	    { "current", current_value(ctx, object) },
 	    { "forecast", status_object_forecast(object, &span, arena) },
 	    { "thresholds", target.known ? thresholds_value(arena, &target.spec) : VALUE_UNDEF },
-	    { "limits", !target.known ? VALUE_UNDEF : wire_object(arena,
-		(struct wire_field[]){
+	    { "limits", !target.known ? VALUE_UNDEF : OBJECT(arena,
 		{ "min", wire_u64(arena, target.spec.min) },
 		{ "max", target.spec.max == UINT32_MAX ? VALUE_UNDEF :
-		    wire_u64(arena, target.spec.max) },
-		{ NULL, VALUE_UNDEF } }) },
-	    { NULL, VALUE_UNDEF } });
+		    wire_u64(arena, target.spec.max) }) });
 	return OK;
 }
 

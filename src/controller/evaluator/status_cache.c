@@ -451,15 +451,13 @@ status_cache_list_groups(struct status_cache *cache, struct arena *arena)
 		const struct status_group *group = entry->data;
 
 		if (group->visible)
-			rows[n++] = wire_object(arena,
-			    (struct wire_field[]){
+			rows[n++] = OBJECT(arena,
 				{ "name",
 				    value_string_c(arena_strdup(arena,
 					group->name)) },
 				{ "targets", value_int(group->targets) },
 				{ "circuits", value_int(group->circuits) },
-				{ "alerts", value_int(group->alerts) },
-				{ NULL, VALUE_UNDEF } });
+				{ "alerts", value_int(group->alerts) });
 	}
 	return value_array(rows, n);
 }

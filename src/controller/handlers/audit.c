@@ -34,13 +34,12 @@ on_verified(void *data)
 	struct arena *arena = v->request->arena;
 
 	respond_with(v->request, v->e == ERR_CORRUPT ? OK : v->e,
-	    wire_object(arena, (struct wire_field[]){
+	    OBJECT(arena,
 		{ "records", wire_u64(arena, v->chain.n) },
 		{ "first", wire_u64(arena, v->chain.first) },
 		{ "last", wire_u64(arena, v->chain.last) },
 		{ "hash", value_string_c(v->chain.hash) },
-		{ "error", v->e == OK ? VALUE_UNDEF : value_string_c(v->diag.text) },
-		{ NULL, VALUE_UNDEF } }), &v->diag);
+		{ "error", v->e == OK ? VALUE_UNDEF : value_string_c(v->diag.text) }), &v->diag);
 }
 
 static void

@@ -95,17 +95,13 @@ respond_changes(struct request *request, struct arena *arena,
 
 	for (; changes.len - at > (uint32_t)CHANGES_PER_RESPONSE; at += n) {
 		n = CHANGES_PER_RESPONSE;
-		request->respond(request, OK, NULL, wire_object(arena,
-		    (struct wire_field[]){
-		    { "changes", value_array(changes.items + at, n) },
-		    { NULL, VALUE_UNDEF } }), 0, true);
+		request->respond(request, OK, NULL, OBJECT(arena,
+		    { "changes", value_array(changes.items + at, n) }), 0, true);
 	}
-	request->respond(request, OK, request->note, wire_object(arena,
-	    (struct wire_field[]){
+	request->respond(request, OK, request->note, OBJECT(arena,
 	    { "changes", value_array(changes.items + at, changes.len - at) },
 	    { "revision", wire_u64(arena, revision) },
-	    { "newest", wire_u64(arena, newest) },
-	    { NULL, VALUE_UNDEF } }), 0, more);
+	    { "newest", wire_u64(arena, newest) }), 0, more);
 }
 
 static enum err

@@ -407,7 +407,7 @@ health_awaits_tick(const struct health *health, struct str key)
 struct value
 problem_to_value(const struct problem *problem, struct arena *arena)
 {
-	return value_copy(arena, wire_object(arena, (struct wire_field[]){
+	return value_copy(arena, OBJECT(arena,
 	    { "id", value_string_c(problem->id) },
 	    { "type", value_string_c(problem_types[problem->type].name) },
 	    { "severity", value_string_c(problem_severity_names[get_severity(problem)]) },
@@ -419,8 +419,7 @@ problem_to_value(const struct problem *problem, struct arena *arena)
 	    { "summary", value_string_c(problem->summary) },
 	    { "cause", value_string_c(problem->cause) },
 	    { "remedy", value_string_c(problem->remedy) },
-	    { "command", value_string_c(problem->command) },
-	    { NULL, VALUE_UNDEF } }));
+	    { "command", value_string_c(problem->command) }));
 }
 
 static int64_t
@@ -523,7 +522,7 @@ health_summary(const struct health *health, const struct health_report *report,
 	liveness_count(health->sources.registry, HEALTH_AGENT_TIMEOUT_MS, access, &known,
 	    &reporting);
 	cluster_status(cluster, &status);
-	return wire_object(arena, (struct wire_field[]){
+	return OBJECT(arena,
 	    { "health", value_string_c(report->status) },
 	    { "healthy_since", report->healthy_since_s == 0 ? VALUE_UNDEF :
 		value_int(report->healthy_since_s) },
@@ -533,8 +532,7 @@ health_summary(const struct health *health, const struct health_report *report,
 	    { "members", wire_u64(arena, status.n_members) },
 	    { "members_down", wire_u64(arena, count_unreachable_members(&status)) },
 	    { "agents", wire_u64(arena, known) },
-	    { "reporting", wire_u64(arena, reporting) },
-	    { NULL, VALUE_UNDEF } });
+	    { "reporting", wire_u64(arena, reporting) });
 }
 
 static void

@@ -131,12 +131,11 @@ json_incident(const struct message *message, const struct incident *incident,
 	static const char *const names[] = { "type", "severity", "key", "region", "member",
 		"agent", "agent_gone", "summary", "cause", "remedy", "command" };
 
-	return value_merge(arena, wire_object(arena, (struct wire_field[]){
+	return value_merge(arena, OBJECT(arena,
 	    { "id", incident_id(incident, arena) },
 	    { "started_at", time_text(arena, incident->row.started) },
 	    { "ended_at", message->batch->kind == BATCH_RESOLVED ?
-		time_text(arena, incident->row.ended) : VALUE_UNDEF },
-	    { NULL, VALUE_UNDEF } }),
+		time_text(arena, incident->row.ended) : VALUE_UNDEF }),
 	    wire_select_fields(arena, incident->row.problem, names, ARRAY_LEN(names)));
 }
 
@@ -159,29 +158,27 @@ alert(const struct message *message, const struct incident *incident, int64_t tt
 	const struct wire_problem *problem = &incident->problem;
 	unsigned long long member = incident->local ? message->member : problem->member;
 
-	return wire_object(arena, (struct wire_field[]){
-	    { "labels", wire_object(arena, (struct wire_field[]){
-		{ "alertname", alert_name(problem->type, arena) },
-		{ "severity", wire_text(problem->severity) },
-		{ "cluster", value_string_c(message->cluster) },
-		{ "problem", wire_text(problem->id) },
-		{ "region", row_text(problem->region) },
-		{ "key", row_text(problem->key) },
-		{ "agent", row_text(problem->agent) },
-		{ "member", wire_text_c(member == 0 ? NULL : arena_printf(arena, "%llu", member)) },
-		{ NULL, VALUE_UNDEF } }) },
-	    { "annotations", wire_object(arena, (struct wire_field[]){
-		{ "summary", wire_text(problem->summary) },
-		{ "description", wire_text(problem->cause) },
-		{ "remedy", wire_text(problem->remedy) },
-		{ "command", wire_text(problem->command) },
-		{ "incident", incident_id(incident, arena) },
-		{ NULL, VALUE_UNDEF } }) },
+	return OBJECT(arena,
+	    { "labels",
+		OBJECT(arena, { "alertname", alert_name(problem->type, arena) },
+		    { "severity", wire_text(problem->severity) },
+		    { "cluster", value_string_c(message->cluster) },
+		    { "problem", wire_text(problem->id) }, { "region", row_text(problem->region) },
+		    { "key", row_text(problem->key) }, { "agent", row_text(problem->agent) },
+		    { "member",
+			wire_text_c(member == 0 ? NULL : arena_printf(arena, "%llu", member)) }) },
+	    { "annotations",
+		OBJECT(arena, { "summary", wire_text(problem->summary) },
+		    { "description", wire_text(problem->cause) },
+		    { "remedy", wire_text(problem->remedy) },
+		    { "command", wire_text(problem->command) },
+		    { "incident", incident_id(incident, arena) }) },
 	    { "startsAt", time_text(arena, incident->row.started) },
-	    { "endsAt", time_text(arena, message->batch->kind == BATCH_RESOLVED ?
-		incident->row.ended :
-		MAX(message->wall_ns, incident->row.started) + ttl_s * NS_PER_S) },
-	    { NULL, VALUE_UNDEF } });
+	    { "endsAt",
+		time_text(arena,
+		    message->batch->kind == BATCH_RESOLVED ?
+			incident->row.ended :
+			MAX(message->wall_ns, incident->row.started) + ttl_s * NS_PER_S) });
 }
 
 /* Formats */
@@ -197,10 +194,9 @@ static struct value
 slack_body(const struct message *message, bool test, struct arena *arena)
 {
 	UNUSED(test);
-	return wire_object(arena, (struct wire_field[]){
+	return OBJECT(arena,
 	    { "text", chat_text(message, arena) },
-	    { "mrkdwn", value_bool(false) },
-	    { NULL, VALUE_UNDEF } });
+	    { "mrkdwn", value_bool(false) });
 }
 
 static bool
@@ -236,14 +232,13 @@ json_body(const struct message *message, bool test, struct arena *arena)
 
 	for (size_t i = 0; !test && i < batch->n; i++)
 		items[i] = json_incident(message, batch->items[i], arena);
-	return wire_object(arena, (struct wire_field[]){
+	return OBJECT(arena,
 	    { "text", chat_text(message, arena) },
 	    { "status", value_string_c(test ? "test" :
 		batch->kind == BATCH_RESOLVED ? "resolved" : "firing") },
 	    { "cluster", value_string_c(message->cluster) },
 	    { "receiver", value_string(message->receiver) },
-	    { "incidents", value_array(items, test ? 0 : batch->n) },
-	    { NULL, VALUE_UNDEF } });
+	    { "incidents", value_array(items, test ? 0 : batch->n) });
 }
 
 const struct message_format_row message_formats[MESSAGE_FORMATS] = {

@@ -263,13 +263,12 @@ outbox_take_changes(struct outbox *outbox, struct arena *arena)
 		if (!incident->dirty)
 			continue;
 		incident->dirty = false;
-		avec_push(arena, &rows, wire_object(arena, (struct wire_field[]){
+		avec_push(arena, &rows, OBJECT(arena,
 		    { "number", wire_u64(arena, row->number) },
 		    { "problem", incident->closed ? VALUE_UNDEF : value_copy(arena, row->problem) },
 		    { "started", value_int(row->started) },
 		    { "ended", value_int(row->ended) },
-		    { "announced", value_bool(row->announced) },
-		    { NULL, VALUE_UNDEF } }));
+		    { "announced", value_bool(row->announced) }));
 	}
 	return value_array(rows.items, rows.n);
 }

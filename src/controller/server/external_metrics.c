@@ -172,9 +172,8 @@ desired_http_status(enum err code, const char *text, struct value row,
 struct value
 desired_args(struct arena *arena, const char *pattern)
 {
-	return wire_object(arena, (struct wire_field[]){
-	    { "key", value_string_c(arena_strdup(arena, pattern)) },
-	    { NULL, VALUE_UNDEF } });
+	return OBJECT(arena,
+	    { "key", value_string_c(arena_strdup(arena, pattern)) });
 }
 
 const struct rpc_principal *

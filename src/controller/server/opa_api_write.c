@@ -77,8 +77,7 @@ opa_api_handle_write(const struct runtime *rt, struct rpc *rpc,
 	    create_only ? on_created : on_written, NULL);
 	arena = http_bridge_arena(bridge);
 	http_bridge_start(bridge, put ? "data put" : "data delete",
-	    wire_object(arena,
-		(struct wire_field[]){
+	    OBJECT(arena,
 		    { "region",
 			value_string_c(arena_strdup(arena,
 			    region == NULL ? "*" : region)) },
@@ -87,8 +86,7 @@ opa_api_handle_write(const struct runtime *rt, struct rpc *rpc,
 			    request->path + strlen(PREFIX))) },
 		    { "if_revision",
 			put && create_only ? value_int(0) : VALUE_UNDEF },
-		    { "from", put ? value_string(STR("(HTTP)")) : VALUE_UNDEF },
-		    { NULL, VALUE_UNDEF } }),
+		    { "from", put ? value_string(STR("(HTTP)")) : VALUE_UNDEF }),
 	    request->body, 0);
 	return true;
 }

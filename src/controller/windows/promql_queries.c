@@ -671,8 +671,8 @@ result_value(const struct binding *binding, const struct query *query, struct ar
 		return binding->if_empty;
 	if (query->diagnosis == NULL || query->diagnosis->finding == NULL)
 		return VALUE_NIL;
-	return wire_object(arena, (struct wire_field[]){
-	    { "reason", value_string_c(query->diagnosis->finding) }, { NULL, VALUE_UNDEF } });
+	return OBJECT(arena,
+	    { "reason", value_string_c(query->diagnosis->finding) });
 }
 
 /* Returns {name: result} for the bindings [from, to) of one target. */
@@ -883,8 +883,8 @@ prometheus_try(struct prometheus *prometheus, struct str key, struct value spec,
 	LIST_INSERT_HEAD(&prometheus->trials, round, link);
 	round->on_tried = done;
 	round->arg = arg;
-	add_target_queries(round, wire_object(round->arena, (struct wire_field[]){
-	    { "key", value_string(key) }, { "spec", spec }, { NULL, VALUE_UNDEF } }), round->arena);
+	add_target_queries(round, OBJECT(round->arena,
+	    { "key", value_string(key) }, { "spec", spec }), round->arena);
 	add_lookback_queries(round);
 	round_send(round);
 	return OK;

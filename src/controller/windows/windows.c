@@ -183,9 +183,8 @@ windows_status(const struct windows *windows, struct arena *arena)
 {
 	const struct window_counters *counts = &windows->counts;
 
-	return wire_object(arena, (struct wire_field[]){
+	return OBJECT(arena,
 	    { "agents", wire_u64(arena, counts->agents) },
 	    { "keys", wire_u64(arena, counts->keys) },
-	    { "window_coverage_s", wire_u64(arena, counts->known_s) },
-	    { NULL, VALUE_UNDEF } });
+	    { "window_coverage_s", wire_u64(arena, counts->known_s) });
 }

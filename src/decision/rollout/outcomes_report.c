@@ -237,12 +237,12 @@ save_objects(struct arena *arena, struct outcome_object **sorted, size_t n, bool
 static struct value
 checkpoint_value(const struct outcomes *o, struct outcome_object **sorted, struct arena *arena)
 {
-	return wire_object(arena, (struct wire_field[]){
+	return OBJECT(arena,
 	    { "tested", save_objects(arena, sorted, o->objects.n, true) },
 	    { "controls", save_objects(arena, sorted, o->objects.n, false) },
 	    { "treated_calls", metric_round(arena, o->treated_calls) },
 	    { "tested_calls", metric_round(arena, o->tested_calls) },
-	    { "incident_s", metric_round(arena, o->incident_s) }, { NULL, VALUE_UNDEF } });
+	    { "incident_s", metric_round(arena, o->incident_s) });
 }
 
 static double

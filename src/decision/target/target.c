@@ -708,13 +708,12 @@ build_row(struct target_ctx *d, const struct scale_decision *decision,
 static struct value
 build_explanation(struct target_ctx *d, const struct scale_decision *decision)
 {
-	return wire_object(d->object.arena, (struct wire_field[]){
+	return OBJECT(d->object.arena,
 	    { "reason", value_string_c(d->in.proposal.outcome == POLICY_DEFINED ?
 		evaluate_reasons(&d->object, d->input) : d->object.text) },
 	    { "limit", optional_text(guard_line(decision)) },
 	    { "limit_until", decision->until_ns == 0 ? VALUE_UNDEF :
-		value_int(decision->until_ns) },
-	    { NULL, VALUE_UNDEF } });
+		value_int(decision->until_ns) });
 }
 
 static void

@@ -34,9 +34,9 @@ static enum err
 build_input(struct arena *arena, struct str message, bool with_body, struct value *ret,
     struct diag *diag)
 {
-	struct value version = wire_object(arena, (struct wire_field[]){
+	struct value version = OBJECT(arena,
 	    { "encoding", value_string_c("protojson") },
-	    { "ext_authz", value_string_c("v3") }, { NULL, VALUE_UNDEF } });
+	    { "ext_authz", value_string_c("v3") });
 	struct value path = VALUE_NIL, query = VALUE_NIL, body = VALUE_UNDEF;
 	struct envoy_request request;
 	bool truncated = false;
@@ -49,11 +49,11 @@ build_input(struct arena *arena, struct str message, bool with_body, struct valu
 	if (e == OK && with_body)
 		e = envoy_parse_body(arena, &request, &body, &truncated, diag);
 	if (e == OK)
-		*ret = wire_object(arena, (struct wire_field[]){
+		*ret = OBJECT(arena,
 		    { "attributes", request.attributes }, { "parsed_path", path },
 		    { "parsed_query", query }, { "parsed_body", body },
 		    { "truncated_body", with_body ? value_bool(truncated) : VALUE_UNDEF },
-		    { "version", version }, { NULL, VALUE_UNDEF } });
+		    { "version", version });
 	return e;
 }
 

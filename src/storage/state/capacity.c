@@ -74,11 +74,12 @@ restore_target(struct apply *a, struct restoration *r, const struct store_key *k
 	replicas = MIN((uint64_t)n, target.spec.max);
 	if (replicas <= target.desired)
 		return OK;
-	e = row_put(a->txn, STORE_TARGET, key, ROW_REWRITE(arena, row, target,
-	    .revision = revision, .restore = wire_object(arena, (struct wire_field[]){
-		{ "replicas", wire_u64(arena, replicas) }, { "revision", revision },
-		{ "time", value_int(a->time) }, { "reason", value_string_c(r->change->reason) },
-		{ NULL, VALUE_UNDEF } })), a->diag);
+	e = row_put(a->txn, STORE_TARGET, key,
+	    ROW_REWRITE(arena, row, target, .revision = revision,
+		.restore = OBJECT(arena, { "replicas", wire_u64(arena, replicas) },
+		    { "revision", revision }, { "time", value_int(a->time) },
+		    { "reason", value_string_c(r->change->reason) })),
+	    a->diag);
 	if (e != OK)
 		return e;
 	feed_record_change(a, parts.region, "target", target.key);

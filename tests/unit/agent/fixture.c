@@ -60,14 +60,14 @@ fake_tick(struct fake_controller *fake)
 {
 	struct fixture *fixture = fake->fixture;
 
-	fake_publish(fake, WIRE_TICK, (struct wire_field[]){
+	fake_publish(fake, WIRE_TICK, FIELDS(
 	    { "cluster", value_string_c(fixture->cluster) },
 	    { "timeline", value_int((int64_t)fixture->timeline) },
 	    { "region", value_string_c(fixture->stream) },
 	    { "revision", value_int((int64_t)fixture->revision) },
 	    { "member", value_int(1 + (fake - fixture->fakes)) },
 	    { "leader_ms", value_int(fake->leader_ms) },
-	    { "time", value_int(0) }, { NULL, VALUE_UNDEF } });
+	    { "time", value_int(0) }));
 }
 
 void
@@ -78,14 +78,14 @@ fixture_publish(struct fixture *fixture, uint64_t previous, uint64_t revision,
 
 	for (i = 0; i < fixture->n_fakes; i++)
 		fake_publish(&fixture->fakes[i], WIRE_PUBLISH,
-		    (struct wire_field[]){
+		    FIELDS(
 		    { "cluster", value_string_c(fixture->cluster) },
 		    { "timeline", value_int((int64_t)fixture->timeline) },
 		    { "region", value_string_c(fixture->stream) },
 		    { "revision", value_int((int64_t)revision) },
 		    { "previous", value_int((int64_t)previous) },
 		    { "changes", fixture_json(fixture, changes) },
-		    { "time", value_int(0) }, { NULL, VALUE_UNDEF } });
+		    { "time", value_int(0) }));
 }
 
 /* -- Request handlers ------------------------------------------------------- */
@@ -118,15 +118,14 @@ handle_catch_up(struct fake_controller *fake, struct value request,
 
 	if (fixture->paginate)
 		rows = value_array(rows.items + part, 1);
-	fake_respond(reply, WIRE_CAUGHT_UP, (struct wire_field[]){
+	fake_respond(reply, WIRE_CAUGHT_UP, FIELDS(
 	    { "code", value_string_c("OK") },
 	    { "cluster", value_string_c(fixture->cluster) },
 	    { "timeline", value_int((int64_t)fixture->timeline) },
 	    { "region", value_string_c(fixture->config.region) },
 	    { "revision", value_int((int64_t)fixture->revision) },
 	    { "snapshot", value_bool(true) }, { "changes", rows },
-	    { "cursor", more ? value_object_from(&next, 1) : VALUE_UNDEF },
-	    { NULL, VALUE_UNDEF } });
+	    { "cursor", more ? value_object_from(&next, 1) : VALUE_UNDEF }));
 }
 
 static struct str
@@ -154,12 +153,11 @@ handle_fetch(struct fake_controller *fake, struct value request,
 	assert_true(offset < bundle.len);
 	chunk = str_from(bundle.p + offset, MIN(bundle.len - offset,
 	    (size_t)FIXTURE_CHUNK));
-	if (wire_encode_fields(WIRE_FETCHED, (struct wire_field[]){
+	if (wire_encode_fields(WIRE_FETCHED, FIELDS(
 	    { "code", value_string_c("OK") },
 	    { "sha256", wire_get(request, "sha256") },
 	    { "offset", value_int((int64_t)offset) },
-	    { "size", value_int((int64_t)bundle.len) },
-	    { NULL, VALUE_UNDEF } }, chunk, &bytes, &diag) != OK)
+	    { "size", value_int((int64_t)bundle.len) }), chunk, &bytes, &diag) != OK)
 		fail_msg("%s", diag.text);
 	sp_respond(reply, buf_str(&bytes));
 	buf_fini(&bytes);
@@ -168,20 +166,18 @@ handle_fetch(struct fake_controller *fake, struct value request,
 static void
 handle_ack(struct fake_controller *fake, struct sp_request *reply)
 {
-	fake_respond(reply, WIRE_ACKED, (struct wire_field[]){
-	    { "code", value_string_c(fake->fixture->deleted ? "NOTFOUND" : "OK") },
-	    { NULL, VALUE_UNDEF } });
+	fake_respond(reply, WIRE_ACKED, FIELDS(
+	    { "code", value_string_c(fake->fixture->deleted ? "NOTFOUND" : "OK") }));
 }
 
 static void
 handle_registration(struct fake_controller *fake, struct sp_request *reply)
 {
 	fake->fixture->deleted = false;
-	fake_respond(reply, WIRE_ENROLLED, (struct wire_field[]){
+	fake_respond(reply, WIRE_ENROLLED, FIELDS(
 	    { "code", value_string_c("OK") },
 	    { "cluster", value_string_c(fake->fixture->cluster) },
-	    { "member", value_int(1) }, { "timeline", value_int(1) },
-	    { NULL, VALUE_UNDEF } });
+	    { "member", value_int(1) }, { "timeline", value_int(1) }));
 }
 
 /* Grants the agent ID and confirms all claims, unless the test has set `id_taken`. */
@@ -190,11 +186,11 @@ handle_lease(struct fake_controller *fake, struct value request, struct sp_reque
 {
 	const struct fixture *fixture = fake->fixture;
 
-	fake_respond(reply, WIRE_LEASED, (struct wire_field[]){
+	fake_respond(reply, WIRE_LEASED, FIELDS(
 	    { "code", value_string_c("OK") },
 	    { "leases", fixture->id_taken ? VALUE_UNDEF : wire_get(request, "leases") },
 	    { "held_by_duplicate", value_bool(fixture->id_taken) },
-	    { "holder_is_stale", value_bool(fixture->id_waits) }, { NULL, VALUE_UNDEF } });
+	    { "holder_is_stale", value_bool(fixture->id_waits) }));
 }
 
 static void

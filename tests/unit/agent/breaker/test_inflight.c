@@ -38,10 +38,9 @@ close_second(struct fixture *fixture, int64_t now_s)
 	inflight_poll(fixture->breakers, S(now_s + 1), now_s);
 	buckets = buckets_flush(fixture->buckets, fixture->arena,
 	    now_s + 1);
-	fields = wire_object(fixture->arena, (struct wire_field[]){
+	fields = OBJECT(fixture->arena,
 	    { "agent", value_string_c("a") }, { "epoch", value_int(1) },
-	    { "seq", value_int(1) }, { "buckets", buckets },
-	    { NULL, VALUE_UNDEF } });
+	    { "seq", value_int(1) }, { "buckets", buckets });
 	assert_int_equal(metric_report_parse(fixture->arena, fields, &report,
 	    NULL), OK);
 	for (size_t i = 0; i < report.n_buckets; i++) {

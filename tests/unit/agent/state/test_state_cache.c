@@ -405,15 +405,13 @@ targets(struct cache_fixture *fixture, unsigned from, unsigned to)
 	    sizeof(*items));
 
 	for (unsigned i = from; i < to; i++)
-		items[i - from] = wire_object(fixture->arena,
-		    (const struct wire_field[]){
+		items[i - from] = OBJECT(fixture->arena,
 		    { "kind", value_string_c("target") },
 		    { "key", value_string_c(arena_printf(fixture->arena,
 			"eu/a/deployment/%u", i)) },
-		    { "value", wire_object(fixture->arena,
-			(const struct wire_field[]){
+		    { "value", OBJECT(fixture->arena,
 			{ "desired", value_int(2) }, { "revision",
-			    value_int(3) }, { NULL } }) }, { NULL } });
+			    value_int(3) }) });
 	return value_array(items, to - from);
 }
 
