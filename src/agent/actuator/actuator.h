@@ -31,8 +31,8 @@
  * 10. No platform maintains a pool, so each observation also applies the latest decision
  *     if a scale run could. It therefore never overlaps a scale run. Otherwise it only
  *     replaces replicas that have exited, which needs no lease.
- * 11. A size that someone set while this agent had no lease is not overwritten by a
- *     decision that did not start from it (takeover.c).
+ * 11. A size that someone set while this agent had no lease, or a requested count that someone
+ *     has raised, is not overwritten by a decision that did not start from it (takeover.c).
  * 12. No scale run starts during an emergency stop, and 11 also holds for a size that was
  *     set during it, unless a `target set` is still in effect.
  * 13. The platform is not written if an observation since the last run shows that it was

@@ -17,7 +17,6 @@ struct actuator_backend {
 	size_t state_size; /* Of a target's `state`, which starts zeroed. */
 	bool checks_namespace; /* It decides whose targets it serves; otherwise the scope does. */
 	bool runs_when_equal; /* A run has a purpose even if the platform has the count. */
-	bool keeps_increase; /* A count that someone has raised starts a takeover, not drift. */
 	bool volatile_journal; /* The journal only has to survive a crash of the process. */
 
 	/* Returns true if the configuration lets it scale some targets. Optional. */

@@ -85,6 +85,16 @@ is_foreign_size(const struct managed_target *target)
 	    size > target->latest.desired;
 }
 
+/* Returns true if someone has asked the platform for more replicas than were decided. To revert
+ * that as drift would bypass the scale-in guards. An autoscaler that applies the decisions may
+ * only lag behind them. */
+static bool
+was_raised(const struct managed_target *target)
+{
+	return !target->status.delegated && target->requested != ACTUATOR_READY_UNKNOWN &&
+	    target->requested > target->latest.desired && is_foreign_size(target);
+}
+
 static bool
 can_take_over(const struct managed_target *target)
 {
@@ -148,8 +158,7 @@ takeover_check_size(struct managed_target *target)
 		remember_size(target);
 	} else if ((unchecked || !confirmed) && is_foreign_size(target)) {
 		take_over(target, "while this agent had no lease");
-	} else if (target->backend->keeps_increase && target->requested != ACTUATOR_READY_UNKNOWN &&
-	    target->requested > target->latest.desired && is_foreign_size(target)) {
+	} else if (was_raised(target)) {
 		take_over(target, "on the platform");
 	}
 }

@@ -85,8 +85,29 @@ unchanged_size_and_lost_replicas_need_no_takeover(void **state)
 	    "takeover")));
 	refresh_with_lease(&fixture);
 	observe_counts(&fixture, 7, 7);
-	/* Under the lease, a change is drift. */
-	assert_false(value_defined(wire_get(observe_counts(&fixture, 15, 15), "takeover")));
+	/* Under the lease, a lower count is drift, and so are replicas that nobody requested. */
+	assert_false(value_defined(wire_get(observe_counts(&fixture, 3, 3), "takeover")));
+	assert_false(value_defined(wire_get(observe_counts(&fixture, 7, 15), "takeover")));
+	assert_false(value_defined(wire_get(observe_counts(&fixture, ACTUATOR_READY_UNKNOWN, 15),
+	    "takeover")));
+	fixture_stop(&fixture);
+}
+
+static void
+count_raised_under_the_lease_starts_a_takeover(void **state)
+{
+	struct fixture fixture;
+	uint64_t id;
+
+	UNUSED(state);
+	begin(&fixture, "true");
+	decide(&fixture, 4, 7, "");
+	fixture_run_until(&fixture, has_applied);
+	refresh_with_lease(&fixture);
+	assert_false(value_defined(wire_get(observe_counts(&fixture, 7, 7), "takeover")));
+	id = wire_u64_or(observe_counts(&fixture, 15, 7), "takeover", 0);
+	assert_int_not_equal(id, 0);
+	assert_int_equal(wire_u64_or(observe_counts(&fixture, 15, 15), "takeover", 0), id);
 	fixture_stop(&fixture);
 }
 
@@ -165,6 +186,7 @@ main(void)
 		cmocka_unit_test(named_agent_needs_a_confirmed_lease),
 		cmocka_unit_test(size_set_without_lease_starts_a_takeover),
 		cmocka_unit_test(unchanged_size_and_lost_replicas_need_no_takeover),
+		cmocka_unit_test(count_raised_under_the_lease_starts_a_takeover),
 		cmocka_unit_test(gained_lease_waits_for_an_observation),
 		cmocka_unit_test(former_holder_settles_when_its_run_has_ended),
 		cmocka_unit_test(claims_beyond_one_message_take_turns),
