@@ -123,6 +123,13 @@ def send(server, path, more="", query="{}", command=("eval",), **options):
     return json.loads(done.stdout)
 
 
+def test_only_loopback_bypasses_the_proxy(server):
+    """The server is also the proxy, to which a client sends the whole URL."""
+    env = {"http_proxy": f"http://127.0.0.1:{server.server_port}"}
+    assert send(server, "a", env=env)["body"]["path"] == "/a"
+    assert send(server, "http://127.example/a", env=env)["body"]["path"] == "http://127.example/a"
+
+
 def test_a_request_is_sent_as_written(server):
     response = send(server, "a%20b/../c?d=e#f", ', "method": "post", "body": {"x": "<"}, '
                 '"headers": {"X-Mine": "1", "Content-Type": "text/x", "Empty": ""}')

@@ -5,6 +5,7 @@
  * allowlist and the expected certificate name must not change. */
 #include "rego/host/http_client.h"
 
+#include <arpa/inet.h>
 #include <pthread.h>
 #include <signal.h>
 #include <strings.h>
@@ -423,8 +424,11 @@ set_server_name(struct exchange *x, struct curl_slist **ret)
 static bool
 is_loopback(const char *host)
 {
+	struct in_addr address;
+
 	return strcmp(host, "localhost") == 0 || strcmp(host, "[::1]") == 0 ||
-	    strncmp(host, "127.", 4) == 0;
+	    (inet_pton(AF_INET, host, &address) == 1 &&
+		ntohl(address.s_addr) >> IN_CLASSA_NSHIFT == IN_LOOPBACKNET);
 }
 
 static void
