@@ -125,6 +125,11 @@ def test_search_shows_only_the_matching_rows_of_a_long_table():
     assert "max_observation_age (duration" in text and "scale_up.tolerance" not in text
 
 
+def test_plugin_protocol_allows_busy_after_a_partial_step():
+    """The AWS plugin answers so when it has scaled in only to the minimum in AWS."""
+    assert "may have gone part of the way" in " ".join(run_regent("help", "plugin").out.split())
+
+
 def test_search_without_a_match_is_a_usage_error():
     for words in (["xyzzy"], ["xyzzy", "plugh"], [""], ["the"]):
         result = run_regent("help", *words)

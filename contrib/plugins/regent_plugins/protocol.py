@@ -15,7 +15,7 @@ TEXT_MAX = 1000  # The agent keeps no more characters of a reason or an error.
 
 
 class Busy(Exception):
-    """The platform cannot take the request now, and nothing was changed."""
+    """The platform cannot complete the request now. A scale may have gone part of the way."""
 
 
 class Failure(Exception):

@@ -25,7 +25,7 @@ struct hook_result {
 	 * - ERR_LIMIT: it printed too much;
 	 * - ERR_CANCELLED: `until_ns` had passed, so nothing ran;
 	 * - ERR_DENIED: a back end's request failed;
-	 * - ERR_BUSY: a back end changed nothing, and a later run may succeed. */
+	 * - ERR_BUSY: a back end did not reach the count, and a later run may succeed. */
 	enum err e;
 	int status; /* Exit status, or -1. */
 	int signal; /* The terminating signal, or 0. */

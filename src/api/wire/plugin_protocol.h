@@ -15,7 +15,7 @@ enum {
 /* A response, or an item of its `results`. */
 struct plugin_response {
 	/* OK, or one of:
-	 * - ERR_BUSY: nothing was changed, and a later request may succeed;
+	 * - ERR_BUSY: the request was not completed, and a later one may succeed;
 	 * - ERR_REFUSED: the plugin answered with an error, or lacks the method;
 	 * - ERR_TIMEOUT: it did not answer in time, and was killed;
 	 * - ERR_IO: it is not running, has exited, or broke the protocol;
