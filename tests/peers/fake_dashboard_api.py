@@ -13,6 +13,11 @@ NOW = 1797822840  # 2026-12-21T03:14:00Z
 FROM, POINTS = NOW - 3 * 3600, 180
 CHECKOUT = "eu/shop/deployment/checkout"
 PAYMENTS = "eu/shop/circuit/payments"
+WORKER, SILENT = "eu/shop/deployment/catalog", "us/media/deployment/transcoder"
+CALLS = {"current": {"request_rate": 139, "p99_latency_ms": 1180, "error_rate": .006},
+         "thresholds": {"p99_latency_ms": 800}}
+WITHOUT_CALLS = {WORKER: {"current": {"cpu_avg": .2, "jobs": 450}, "goals": ["jobs"]},
+                 SILENT: {"current": {}, "goals": ["videos"]}}
 
 
 def clock(text):
@@ -90,7 +95,7 @@ def history(key, points=POINTS):
         steps = [[0, "closed"]] + ([[8780, "open"], [9300, "half_open"],
                                     [9310, "open"]] if bad else [])
         return {"from": FROM, "to": NOW, "step": 60, "known_since": FROM, "steps": steps,
-                "current": {"error_rate": rates[-1]},
+                "current": {"request_rate": 140, "error_rate": rates[-1]},
                 "signals": {"error_rate": rates}}
     slow = [wave(key, 200, 420, i) + (700 if key == CHECKOUT and i > incident_start else 0)
             for i in range(points)]
@@ -111,7 +116,8 @@ def object_row(key, alert=""):
                 "reason": "4 agents report failures" if alert else "", **series}
     return {"key": key, "circuit": False, "alert": alert, "desired": last[2],
             "observed": last[3], "reason": "p99 latency 1180 ms is above 800 ms",
-            "decided": [FROM + last[0], last[2] - 1, last[2]], **series}
+            "decided": [FROM + last[0], last[2] - 1, last[2]], **series,
+            **WITHOUT_CALLS.get(key, CALLS)}
 
 
 REGO = "package scaling\n\nimport data.lib.thresholds\n%s\noverloaded if high_latency\n"

@@ -15,7 +15,7 @@ import pytest
 import fake_dashboard_api
 from fleet import (FAST_ELECTION, HttpServer, http_get, is_sanitized, make_bundle, wait_until,
                    write)
-from fake_dashboard_api import CHECKOUT, NOW, PAYMENTS
+from fake_dashboard_api import CHECKOUT, NOW, PAYMENTS, SILENT, WORKER
 
 PICTURE = os.environ.get("PICTURE")
 
@@ -153,6 +153,31 @@ def test_anomaly_shows_icon_and_baseline(backend, chromium):
                         ".getBoundingClientRect().width") > 0
     chromium.navigate("/" + key)
     chromium.wait_for_text("The baseline is about 4 to 6 at this hour", ".head")
+
+
+def row_metrics(chromium, key):
+    return " ".join(chromium.text(f"a.row[href='#/{key}'] .metrics").split())
+
+
+@pytest.mark.parametrize("width", [1280, 412])
+def test_rows_show_metrics_and_a_readable_chart(backend, chromium, width):
+    chromium.emulate(width, 3000)
+    chromium.wait_for_text("transcoder", ".rows")
+    assert row_metrics(chromium, CHECKOUT) == "load 139/s p99 latency 1.18 s errors 0.6%"
+    assert chromium.text(f"a.row[href='#/{CHECKOUT}'] .metrics .warn") == "1.18 s"
+    assert row_metrics(chromium, WORKER) == "jobs 450"
+    assert row_metrics(chromium, SILENT) == "No metrics reported for videos"
+    assert chromium.run("$('.sparkline').getBoundingClientRect().height") >= 50
+    # The list reserves the height of its rows, or scrolling would skip some.
+    chromium.wait("$('.rows').offsetHeight === $('.rows > div').offsetHeight")
+
+
+def test_missing_metrics_are_named_in_plain_words(backend, chromium):
+    backend.static_responses["explain/" + SILENT] = {"now": {
+        "failure": "undefined", "missing_metrics": "videos is missing"}}
+    chromium.navigate("/" + SILENT)
+    chromium.wait_for_text("metrics were missing, and the count stayed at", ".lead")
+    assert chromium.text(".lead").endswith(": videos is missing.")
 
 
 def test_missing_metrics_are_drawn_as_gap(backend, chromium):
@@ -328,7 +353,7 @@ def test_ten_thousand_targets_render_few_elements(backend, chromium):
     chromium.wait_for_text("8,888 targets")
     chromium.click("[data-group='ap/team-01']")
     chromium.wait_for_text("api-1040")
-    chromium.run("scrollTo(0, 3600)")
+    chromium.run("scrollTo(0, itemTops[100])")
     chromium.wait_for_text("ap/team-04")
     assert chromium.run("document.querySelectorAll('*').length") <= 1000
 
@@ -576,9 +601,9 @@ def test_plotted_values_match_the_history(prometheus, make_fleet, chromium, traf
     rows[:] = calls(failed=4)
     wait_for_lane(chromium, "error_rate", "value", "100%")
     chromium.navigate("/")
-    chromium.wait_for_text("100% of calls fail", ".rows")
+    chromium.wait_for_text("100%", f"a.row[href='#/{PAYMENTS}'] [data-metric=error_rate]")
     rows.clear()
-    wait_until(lambda: "no calls reported" in chromium.text(".rows"), 90, "the rate is unknown")
+    wait_until(lambda: "No calls reported" in chromium.text(".rows"), 90, "the rate is unknown")
     before = eventually(lambda: read_charts(time.time()))
     wait_until(lambda: any(t % 60 == 50 for t in recorded_points(fleet.any(), CHECKOUT, "queue")),
                200, "a tick that writes a checkpoint has the query's result")
@@ -625,6 +650,7 @@ def test_real_incident_is_shown_and_explained(make_fleet, chromium, traffic, tmp
     chromium.wait_for_text("search is set to 5")
     time.sleep(seconds * .3)
     chromium.wait_for_text("is above 700 ms", ".rows")
+    chromium.wait_for_text("/s", f"a.row[href='#/{CHECKOUT}'] [data-metric=request_rate]")
     if PICTURE:
         chromium.screenshot(PICTURE)
     chromium.navigate("/" + CHECKOUT)

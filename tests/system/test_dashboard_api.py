@@ -108,6 +108,20 @@ def test_every_member_serves_dashboard_api(fleet):
         assert api_get(c, "whoami") == {"can_write": False, "roles": {"*": "viewer"}}
 
 
+def test_missing_metrics_are_explained_without_the_built_in_policy(make_fleet):
+    leader = make_fleet(1, "--anonymous-data-api", "--scaling-interval", "1000").leader()
+    leader.regent_json("target", "put", WEB, "-", stdin=(
+        "{min: 2, max: 9, replicas: 2, slo: {p99_latency: 500ms},"
+        " metrics: [{name: jobs, per_replica: 5}]}"))
+    row, = wait_until(lambda: api_get(leader, "objects")["objects"], 30, "the target is evaluated")
+    assert (row["current"], row["goals"], row["thresholds"]) == \
+        ({}, ["jobs"], {"p99_latency_ms": 500})
+    explained = api_get(leader, "explain/" + WEB)
+    assert "jobs is missing" in explained["now"]["missing_metrics"]
+    text = leader.regent("explain", "target", WEB, "-v").out
+    assert "too few metrics" in text and "<built-in>" not in text + json.dumps(explained), text
+
+
 def test_explain_returns_decision_at_given_time(fleet):
     leader = fleet.leader()
     decided = api_get(leader, "explain/" + PAY)["decision"]["time"] // 10 ** 9

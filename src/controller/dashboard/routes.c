@@ -150,7 +150,7 @@ redact_policies(struct arena *arena, struct value result)
 	static const char *const now_parts[] = { "time", "observed", "ready",
 		"requested", "size",
 		"proposed", "desired", "failure", "text", "trace", "state", "thresholds",
-		"explanation" };
+		"missing_metrics", "explanation" };
 	struct value ret = wire_select_fields(arena, result, parts,
 	    ARRAY_LEN(parts));
 	struct explanation parsed, now;

@@ -15,9 +15,11 @@
  *   GET objects?group=&filter=&after=&limit=
  *     {from, to, step, next, objects: [{key, circuit, alert, desired, observed, max,
  *      override: {user, note, until}, guard, state, reason,
- *      decided: [t, before, after], steps, current, signals: {error_rate}}]}
+ *      decided: [t, before, after], steps, current, goals: [NAME], thresholds,
+ *      signals: {error_rate}}]}
  *     Returns at most 100 objects, those with alerts first. Pass `next` as
- *     `after` to get the next page. `decided` may have only t.
+ *     `after` to get the next page. `decided` may have only t. `goals` names the metrics
+ *     that a target scales on. Only circuits have `signals`.
  *   GET history/KEY?from=&to=&points=
  *     {from, to, step, known_since, measured_until, truncated, steps,
  *      signals: {NAME: [number or null]},

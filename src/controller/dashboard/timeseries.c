@@ -149,6 +149,45 @@ override_value(struct arena *arena, const struct row_override *override)
 		override->until / NS_PER_S) });
 }
 
+/* Returns the values that a target's spec sets for its metrics, by metric name. */
+static struct value
+thresholds_value(struct arena *arena, const struct row_target_spec *spec)
+{
+	struct value all = value_object_from(NULL, 0);
+	double latency_ms, budget;
+
+	for (uint32_t i = 0; spec->metrics.tag == VALUE_ARRAY && i < spec->metrics.len; i++) {
+		struct metric_entry entry;
+		struct value v;
+
+		metric_entry_read(spec->metrics.items[i], &entry);
+		v = value_is_number(entry.utilization) ?
+		    metric_round(arena, value_to_double(entry.utilization) / 100) :
+		    value_defined(entry.average) ? entry.average : entry.value;
+		if (value_is_number(v))
+			all = value_object_with(arena, all,
+			    value_string(metric_entry_name(arena, &entry)), v);
+	}
+	return !scaling_spec_slo(spec, &latency_ms, &budget) ? all : value_object_with(arena,
+	    all, value_string_c("p99_latency_ms"), metric_round(arena, latency_ms));
+}
+
+/* Returns the names of the metrics for which a target's spec sets a goal. */
+static struct value
+goals_value(struct arena *arena, const struct row_target_spec *spec)
+{
+	VEC(struct value) names = { 0 };
+
+	for (uint32_t i = 0; spec->metrics.tag == VALUE_ARRAY && i < spec->metrics.len; i++) {
+		struct metric_entry entry;
+
+		metric_entry_read(spec->metrics.items[i], &entry);
+		if (metric_entry_has_target(&entry) || entry.drain_s != 0)
+			avec_push(arena, &names, value_string(metric_entry_name(arena, &entry)));
+	}
+	return value_array(names.items, names.n);
+}
+
 static struct value
 object_value(struct response_ctx *ctx, const struct status_object *object,
     const struct chart_span *span)
@@ -194,7 +233,10 @@ object_value(struct response_ctx *ctx, const struct status_object *object,
 		    is_circuit ? VALUE_UNDEF :
 				 decided_value(arena, &all, &target) },
 		{ "steps", status_object_steps(&all, span, arena) },
-		{ "current", is_circuit ? current_value(ctx, object) : VALUE_UNDEF },
+		{ "current", current_value(ctx, object) },
+		{ "goals", target.known ? goals_value(arena, &target.spec) : VALUE_UNDEF },
+		{ "thresholds",
+		    target.known ? thresholds_value(arena, &target.spec) : VALUE_UNDEF },
 		{ "signals",
 		    is_circuit ? chart_series_read(&object->metrics, span,
 				     "error_rate", arena) :
@@ -256,29 +298,6 @@ fail_not_cached(struct response_ctx *ctx, struct str key, struct diag *diag)
 			    "no decision for " STR_FMT " yet", STR_ARG(key));
 	return err_set(diag, ERR_NOTFOUND, "no such target or circuit: "
 	    STR_FMT, STR_ARG(key));
-}
-
-/* Returns the values that a target's spec sets for its metrics, by metric name. */
-static struct value
-thresholds_value(struct arena *arena, const struct row_target_spec *spec)
-{
-	struct value all = value_object_from(NULL, 0);
-	double latency_ms, budget;
-
-	for (uint32_t i = 0; spec->metrics.tag == VALUE_ARRAY && i < spec->metrics.len; i++) {
-		struct metric_entry entry;
-		struct value v;
-
-		metric_entry_read(spec->metrics.items[i], &entry);
-		v = value_is_number(entry.utilization) ?
-		    metric_round(arena, value_to_double(entry.utilization) / 100) :
-		    value_defined(entry.average) ? entry.average : entry.value;
-		if (value_is_number(v))
-			all = value_object_with(arena, all,
-			    value_string(metric_entry_name(arena, &entry)), v);
-	}
-	return !scaling_spec_slo(spec, &latency_ms, &budget) ? all : value_object_with(arena,
-	    all, value_string_c("p99_latency_ms"), metric_round(arena, latency_ms));
 }
 
 static enum err

@@ -166,10 +166,11 @@ explain_rule(struct explain *explain, const struct rego_eval *eval,
 	return lines;
 }
 
-/* Explains each entry point rule of the object's kind. */
+/* Explains each entry point rule of the object's kind. The built-in policy is left out: it gives
+ * its own reasons, and the user cannot act on a trace of its conditions. */
 static struct value
 explain_rules(struct explain *explain, const struct rego_eval *eval,
-    struct rego_policy *policy, const char *package)
+    const struct pipeline_policy *policy, const char *package)
 {
 	static const char *const entry_rules[2][5] = {
 		{ "desired_replicas", "proposals", "ratio", "decision", NULL },
@@ -179,11 +180,13 @@ explain_rules(struct explain *explain, const struct rego_eval *eval,
 	struct wire_field fields[ARRAY_LEN(entry_rules[0])] = { 0 };
 	size_t n = 0;
 
+	if (policy == pipeline_default_policy())
+		return VALUE_UNDEF;
 	for (const char *const *name = entry_rules[explain->kind];
 	    *name != NULL; name++)
 		fields[n++] = (struct wire_field){ *name, explain_rule(explain,
-		    eval, policy, arena_printf(arena, "%s.%s", package,
-		    *name)) };
+		    eval, pipeline_policy_rego(policy),
+		    arena_printf(arena, "%s.%s", package, *name)) };
 	return wire_object(arena, fields);
 }
 
@@ -219,7 +222,7 @@ explain_stored_with(struct explain *explain, const struct pipeline_policy *polic
 	if (e == OK)
 		e = evaluate(explain, errors->arena, &eval, query, errors);
 	if (e == OK)
-		explain->reasons = explain_rules(explain, &eval, rego, package);
+		explain->reasons = explain_rules(explain, &eval, policy, package);
 	rego_query_free(query);
 	return e;
 }
@@ -361,12 +364,14 @@ now_value(struct explain *explain, const struct pipeline_tick *tick,
 	struct row_input input;
 	bool ok = result->failure == PIPELINE_OK;
 	struct value explanation = VALUE_UNDEF;
+	struct value reason = value_get(result->explanation, value_string_c("reason"));
 
 	row_input_read(result->input, &input);
+	if (policy == pipeline_default_policy() && result->failure == PIPELINE_UNDEFINED)
+		reason = value_string_c("too few metrics to recommend a size");
 	if (policy != NULL && can_read_rules(explain)) {
 		eval.data = pipeline_policy_data(policy);
-		explanation = explain_rules(explain, &eval,
-		    pipeline_policy_rego(policy),
+		explanation = explain_rules(explain, &eval, policy,
 		    pipeline_policy_scaling(policy));
 	}
 	return wire_object(arena, (struct wire_field[]){
@@ -381,7 +386,7 @@ now_value(struct explain *explain, const struct pipeline_tick *tick,
 	    { "failure", ok ? VALUE_UNDEF :
 		value_string_c(pipeline_failure_name(result->failure)) },
 	    { "text", ok ? VALUE_UNDEF : value_string_c(result->text) },
-	    { "reason", value_get(result->explanation, value_string_c("reason")) },
+	    { "reason", reason },
 	    { "limit", value_get(result->explanation, value_string_c("limit")) },
 	    { "limit_until", value_get(result->explanation, value_string_c("limit_until")) },
 	    { "limit_since", result->guard == NULL ? VALUE_UNDEF :

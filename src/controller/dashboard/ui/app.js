@@ -142,7 +142,7 @@ function moveSelection(direction) {
 	selected = Math.max(0, Math.min(k + items.length - 1, selected + direction));
 	paint();
 	const y = selected < k ? $(`[data-n="${selected}"]`).getBoundingClientRect().top :
-		$('.rows').getBoundingClientRect().top + (selected - k) * rowHeight();
+		$('.rows').getBoundingClientRect().top + itemTops[selected - k];
 	if (y < 70 || y > innerHeight - 80) scrollBy(0, y - innerHeight / 2);
 	renderRows();
 	$(selected < k ? `[data-n="${selected}"] a, [data-n="${selected}"] button` : `[data-i="${selected - k}"]`)?.focus({ preventScroll: true });

@@ -35,7 +35,7 @@ class Lanes {
 		this.y += height + 39;
 	}
 	/* Adds a lane with a value axis. `limits` has rows [label, value]. One far above the data is named but not drawn. */
-	chart({ name, unit = name, height = 52, values, value, limits = [] }, body) {
+	chart({ name, unit = name, height = 96, values, value, limits = [] }, body) {
 		const known = limits.filter(l => l[1] != null), numbers = values.filter(v => v != null), peak = Math.max(0, ...numbers);
 		const drawn = known.filter(([label, v]) => label !== 'max' || v <= 10 * Math.max(peak, 2));
 		const low = -roundUp(-Math.min(0, ...numbers)), top = roundUp(Math.max(peak, ...drawn.map(l => l[1]))) || 1;
@@ -56,13 +56,13 @@ class Lanes {
 	/* `rows` has the load, the expected peak and the provisioned load. */
 	forecast(signal, rows) {
 		const { x, to } = this, value = signal === 'cpu' ? 'in replicas of CPU' : '';
-		this.chart({ name: 'forecast', unit: signal, height: 80, values: rows.flatMap(r => r.slice(1)), value }, y => html`<path class="forecast-band" d="${
+		this.chart({ name: 'forecast', unit: signal, height: 120, values: rows.flatMap(r => r.slice(1)), value }, y => html`<path class="forecast-band" d="${
 			findRuns(rows, r => r[2] != null && r[3] != null && r, to).map(([a, b, r]) => `M${px(x(a))} ${px(y(r[2]))}V${px(y(r[3]))}H${px(x(b))}V${px(y(r[2]))}z`)}"/>
 <path class="load" d="${linePath(stepSegments(rows, 1, x, y, to))}"/>`);
 	}
 	replicas(rows, row, { min, max } = {}) {
 		const values = [4, ...new Set(rows.flatMap(r => r.slice(1, 4)))];
-		this.chart({ name: 'replicas', height: 110, values, value: formatReplicas(row), limits: [['min', min], ['max', max]] },
+		this.chart({ name: 'replicas', height: 150, values, value: formatReplicas(row), limits: [['min', min], ['max', max]] },
 			y => replicaChart(rows, this.x, y, y(0), this.to));
 		for (const guard of new Set(rows.map(r => r[4]).filter(Boolean)))
 			this.add({ undefined: 'no policy result', failed: 'policy error' }[guard] ?? 'limited by ' + guard, 0, row[4] === guard && row[2], '', y =>
@@ -154,9 +154,12 @@ function renderExplanation(id, t, row, data) {
 	const { decision = {} } = explanation, shown = at || !explanation.now ? decision : { ...decision, input: undefined, ...explanation.now };
 	const trace = shown.trace?.length ? shown.trace : Array.isArray(shown.explanation) ? shown.explanation : [], c = formatClock(t, 1);
 	const proposed = row[1] ?? shown.proposed, desired = row.length ? row[2] : shown.desired;
-	const limitedBy = trace.map(parseTraceLine).find(p => p[0] === row[4])?.[2] ?? shown.reason;
+	const hasMetrics = Object.keys(shown.input?.metrics ?? data.series.current ?? {}).length > 0;
+	const lacksMetrics = shown.failure === 'undefined' && (shown.missing_metrics ?? (!hasMetrics && 'none are reported'));
+	const limitedBy = lacksMetrics || (trace.map(parseTraceLine).find(p => p[0] === row[4])?.[2] ?? shown.reason);
 	const lead = id.circuit ? `At ${c} the circuit was ${humanize(row[1] ?? shown.state ?? 'in an unknown state')}` :
-		desired == null ? `No data for ${c}` : proposed == null ? `At ${c} the policy returned no result, and the count stayed at ${desired}` :
+		desired == null ? `No data for ${c}` : lacksMetrics ? `At ${c} metrics were missing, and the count stayed at ${desired}` :
+		proposed == null ? `At ${c} the policy returned no result, and the count stayed at ${desired}` :
 		`At ${c} the policy proposed ${proposed}, and the decision was ${desired}`;
 	return html`<section class="explanation"><p class="lead">${lead}${limitedBy && ': ' + limitedBy}.</p>
 <div><h2>${id.circuit ? 'Trace' : 'Guard trace'}</h2>
@@ -167,7 +170,7 @@ ${id.circuit ? html`<ol>${trace.map(l => html`<li>${l}</li>`)}</ol>` : renderTra
 
 function lastChange(id, { time: ns, before, desired, reason, version, status }) {
 	const change = before != null && desired != null && before !== desired ? `${before} → ${desired}` : 'Decided';
-	return ns && `${change} at ${formatClock(ns / 1e9, 1)} by version ${version} of ${id.region}'s policy${reason ? ': ' + reason : ''}${status?.candidate_divergence ? '; ' + status.candidate_divergence : ''}.`;
+	return ns && `${change} at ${formatClock(ns / 1e9, 1)} by ${version ? `version ${version} of ${id.region}'s` : 'the built-in'} policy${reason ? ': ' + reason : ''}${status?.candidate_divergence ? '; ' + status.candidate_divergence : ''}.`;
 }
 
 function renderInput({ input, explanation: rules }, explanation, data) {
@@ -178,7 +181,7 @@ function renderInput({ input, explanation: rules }, explanation, data) {
 	const origin = ({ state, source, age_s: age, error } = {}) => html`<td class="${state && state !== 'fresh' ? SEVERITY_TEXT[1] : 'dim'}">${
 		[state !== 'fresh' && state, source, age != null && `${age} s old`, error].filter(Boolean).join(', ')}`;
 	return html`${metrics.length ? html`<table class="table">${metrics.map(([name, v]) =>
-		html`<tr><td>${name}<td class="num">${formatMetric(name, v)}<td class="dim">${limit(name)}${origin(status[name])}`)}</table>` : input ? html`<p class="dim">No agent is reporting calls.</p>` :
+		html`<tr><td>${name}<td class="num">${formatMetric(name, v)}<td class="dim">${limit(name)}${origin(status[name])}`)}</table>` : input ? html`<p class="dim">No ${parseKey(data.key).circuit ? 'calls' : 'metrics'} are reported.</p>` :
 		html`<p class="dim">${explanation.rules_error ?? 'Input not stored: it is kept only for decisions that changed something'}.</p>`}
 ${conditions && html`<pre>${conditions}</pre>`}${more('Rule values', explanation.rules)}${more('Full input', input)}`;
 }

@@ -1,10 +1,12 @@
 /* Overview page: active alerts, and a paginated, virtualized list of targets and circuits. */
 
 const PAGE_SIZE = 100, ANNOTATION_SYMBOLS = { bundle: '▲', data: '▲', operator: '◆' };
+const CALL_METRICS = { request_rate: 'load', p99_latency_ms: 'p99 latency', error_rate: 'errors' }, ROW_METRICS_MAX = 3;
 const SEVERITY_TEXT = ['critical', 'warn', 'policy'], SPARKLINE_RANGE = 1800;
 const lists = new Map; /* Maps each query to the objects loaded so far. */
 const expandedGroups = new Map; /* Groups that the user expanded or collapsed. */
 let filter = '', mode = 'all', selected = -1, items = [];
+let itemTops = [0]; /* The offset of each item in pixels, and then the height of the list. */
 let axisRange = SPARKLINE_RANGE; /* Range of the time axis; shorter for a new cluster. */
 
 const axisStart = () => serverTime() - axisRange;
@@ -119,16 +121,18 @@ function buildItems() {
 		if (groupList && !groupList.complete) items.push({ more: groupQuery(name) });
 	}
 	if (!found.complete && (q || !found.rows.length || alertsOnly && found.rows.at(-1).alert)) items.push({ more: q });
+	const style = getComputedStyle(document.documentElement);
+	const [row, group] = ['--row-height', '--group-height'].map(name => parseInt(style.getPropertyValue(name)));
+	itemTops = [0];
+	for (const item of items) itemTops.push(itemTops.at(-1) + (item.group ? group : row));
 }
 
 /* Returns the icon, value and reason for an object's row. */
 function describeObject(object) {
 	if (object.circuit) {
-		const { error_rate: errors, rejected_rate: rejected } = object.current ?? {}, { state } = object;
-		const calls = [errors != null && `${formatMetric('error_rate', errors)} of calls fail`, rejected && `${formatMetric('rejected_rate', rejected)} rejected`];
+		const { state, reason } = object;
 		return { icon: { open: 'open', half_open: 'half' }[state] ?? (object.alert || 'closed'), number: humanize(state),
-			cls: object.alert === 'override' ? 'policy' : object.alert || state !== 'closed' ? 'critical' : 'dim',
-			reason: [calls.filter(Boolean).join(', ') || 'no calls reported', object.reason].filter(Boolean).join('; ') };
+			cls: object.alert === 'override' ? 'policy' : object.alert || state !== 'closed' ? 'critical' : 'dim', reason };
 	}
 	const [t, before, after] = object.decided ?? [], converged = object.observed == null || object.observed === object.desired;
 	return { icon: object.alert || 'target', number: object.desired == null ? object.observed ?? '–' : converged ? object.desired : `${object.observed} of ${object.desired}`,
@@ -137,15 +141,32 @@ function describeObject(object) {
 		reason: [before != null && `${before} → ${after} at ${formatTime(t)}`, object.reason].filter(Boolean).join('; ') };
 }
 
-/* A circuit's error rate is on a fixed scale of 0 to 100%, so that rows can be compared. */
+/* Returns the metrics that a row shows. A target without calls shows its goal metrics, or else those that it has. */
+function rowMetrics({ circuit, current = {}, goals = [] }) {
+	const calls = Object.keys(CALL_METRICS);
+	if (circuit) return 'request_rate' in current || 'error_rate' in current ? ['request_rate', 'rejected_rate', 'error_rate'] : [];
+	if (goals.length && !current.request_rate && !('error_rate' in current)) return goals;
+	return calls.some(name => name in current) ? calls : Object.keys(current);
+}
+
+function renderRowMetrics(object) {
+	const { current = {}, thresholds = {} } = object, names = rowMetrics(object).slice(0, ROW_METRICS_MAX);
+	if (!names.some(name => name in current))
+		return html`<span class="metrics missing dim">${object.circuit ? 'No calls reported' : `No metrics reported${names.length ? ' for ' + names.join(', ') : ''}`}</span>`;
+	return html`<span class="metrics">${names.map(name => html`<span data-metric="${name}"
+title="${name}${name in thresholds && `, goal ${formatMetric(name, thresholds[name])}`}"><small>${CALL_METRICS[name] ?? humanize(name.replace(/_ms$|(?<=rejected)_rate$/, ''))}</small>
+<b class="${name === 'p99_latency_ms' && current[name] > thresholds[name] && 'warn'}">${formatMetric(name, current[name])}</b></span>`)}</span>`;
+}
+
+/* Draws a row's chart, and left of it the top of its scale. A circuit's error rate is on a fixed scale, so that rows can be compared. */
 function sparkline(object) {
 	const end = object.to, x = timeScale(axisStart(), serverTime(), 400), part = clipRows(object.steps, axisStart(), end);
-	const errors = clipRows(sampleRows(object, object.signals?.error_rate ?? []), axisStart(), end);
-	const top = Math.max(4, ...part.flatMap(r => [r[2], r[3]])) * 1.12;
-	return html`<svg class="sparkline" viewBox="0 0 400 26" preserveAspectRatio="none" aria-hidden="true">${object.circuit ? html`
-${stateBand(part, x, 19, end, 7)}
-<path class="metric" d="${linePath(stepSegments(errors, 1, x, v => 17 - v * 17, end))}"/>` :
-		replicaChart(part, x, v => 26 - v / top * 26, 26, end)}</svg>`;
+	const errors = clipRows(sampleRows(object, object.signals?.error_rate ?? []), axisStart(), end), height = 56;
+	const top = object.circuit ? '100%' : roundUp(Math.max(4, ...part.flatMap(r => r.slice(1, 4))));
+	return html`<small class="scale">${top}</small><svg class="sparkline" viewBox="0 0 400 ${height}" preserveAspectRatio="none" aria-hidden="true">
+<path class="grid" d="M0 0H400"/>${object.circuit ? html`${stateBand(part, x, height - 8, end, 8)}
+<path class="metric" d="${linePath(stepSegments(errors, 1, x, v => (1 - v) * (height - 11), end))}"/>` :
+		replicaChart(part, x, v => (1 - v / top) * height, height, end)}</svg>`;
 }
 
 function renderRow(item, i) {
@@ -159,26 +180,25 @@ function renderRow(item, i) {
 	if (!item.key) return html`<span class="row dim" data-i="${i}"><i></i><span>${getList(item.more).failed || '…'}</span></span>`;
 	const { icon: sign, cls, number, reason } = describeObject(item);
 	return html`<a class="row ${mark}" data-i="${i}" href="#/${item.key}">${icon(sign, cls)}<b>${parseKey(item.key).name}</b>
-<span class="${item.alert && cls}">${number}</span><span class="description">${reason}</span>${sparkline(item)}</a>`;
+<span class="${item.alert && cls}">${number}</span>${renderRowMetrics(item)}<span class="description" title="${reason}">${reason}</span>${sparkline(item)}</a>`;
 }
 
 /* Only the visible rows exist in the DOM. */
-const rowHeight = () => parseInt(getComputedStyle(document.documentElement).getPropertyValue('--row-height'));
 function visibleRange() {
-	const first = Math.max(0, Math.floor(-$('.rows').getBoundingClientRect().top / rowHeight()) - 4);
-	return [first, Math.min(items.length, first + Math.ceil(innerHeight / rowHeight()) + 8)];
+	const { top } = $('.rows').getBoundingClientRect(), indexAt = y => itemTops.findLastIndex(t => t <= y - top);
+	return [Math.max(0, indexAt(0) - 4), Math.min(items.length, indexAt(innerHeight) + 5)];
 }
 
-let firstRendered; /* Index of the first rendered row. */
+let renderedRange; /* The indexes of the rendered rows. */
 function renderRows(scrolled) {
 	const box = $('.rows');
 	if (!box) return;
 	if (!scrolled) buildItems();
 	const [first, end] = visibleRange(), visible = items.slice(first, end);
-	if (scrolled && firstRendered === first) return;
-	firstRendered = first;
-	box.style.height = items.length * rowHeight() + 'px';
-	box.firstElementChild.style.top = first * rowHeight() + 'px';
+	if (scrolled && renderedRange === `${first}-${end}`) return;
+	renderedRange = `${first}-${end}`;
+	box.style.height = itemTops.at(-1) + 'px';
+	box.firstElementChild.style.top = itemTops[first] + 'px';
 	render(box.firstElementChild, html`${visible.map((o, i) => renderRow(o, first + i))}
 ${!items.length && html`<p class="dim small">No matches.</p>`}`);
 	if (scrolled) refreshRows();

@@ -402,6 +402,21 @@ object_list_includes_recent_steps(void **state)
 }
 
 static void
+object_list_includes_current_metrics_of_targets(void **state)
+{
+	int64_t now_s = clock_wall_ns() / NS_PER_S;
+	const struct pipeline_result result = { .desired = 4, .input = json(m.f,
+	    "{\"metrics\":{\"request_rate\":12,\"error_rate\":0.25}}") };
+
+	UNUSED(state);
+	/* The tick is ahead of the clock, so that a slow test still finds it current. */
+	status_cache_update_target(m.seen, STR(WEB), now_s + 60, &result,
+	    &(struct pipeline_observed){ .known = false });
+	expect_json(run_command("dashboard objects", "{\"filter\":\"web\"}"), "objects/0/current",
+	    "{\"error_rate\":0.25,\"request_rate\":12}");
+}
+
+static void
 object_list_is_paginated(void **state)
 {
 	struct value v = run_command("dashboard objects", "{\"limit\":2}");
@@ -631,6 +646,7 @@ main(void)
 		TEST(viewer_sees_only_its_regions),
 		TEST(cache_is_keyed_by_visible_regions),
 		TEST(object_list_includes_recent_steps),
+		TEST(object_list_includes_current_metrics_of_targets),
 		TEST(object_list_is_paginated),
 		TEST(series_has_the_requested_points),
 		TEST(older_steps_come_from_stored_decisions),
