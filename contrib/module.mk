@@ -1,6 +1,6 @@
 # Developer scripts, integration files and example programs.
 EXTRA_DIST += contrib/bench contrib/chaos contrib/check contrib/deb contrib/demo \
-	contrib/peers contrib/setup contrib/lib contrib/examples/agent.yaml \
+	contrib/peers contrib/release contrib/setup contrib/lib contrib/examples/agent.yaml \
 	contrib/examples/kubernetes contrib/integrations/envoy contrib/integrations/grafana \
 	contrib/integrations/prometheus contrib/integrations/vim \
 	contrib/clients contrib/plugins src/docs/dashboard.png

@@ -1,7 +1,7 @@
-# systemd units, Debian packaging, the container image and Kubernetes manifests.
+# systemd units, Debian packaging, the archive and Kubernetes manifests.
 EXTRA_DIST += deploy/regent-agent.service deploy/regentd.service \
 	deploy/regent-agent.sysusers deploy/regentd.sysusers \
-	deploy/regent.tmpfiles deploy/Containerfile \
+	deploy/regent.tmpfiles deploy/archive \
 	deploy/debian/control deploy/debian/copyright \
 	deploy/debian/libregent-dev.examples \
 	deploy/debian/libregent-dev.install deploy/debian/libregent1.install \

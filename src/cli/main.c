@@ -7,6 +7,7 @@
 #include "cli/client/client.h"
 #include "cli/core/command.h"
 #include "cli/admin/multi_cluster.h"
+#include "cli/demo/shop.h"
 
 const struct command *const commands[] = {
 #define X(name) &command_##name,
@@ -205,6 +206,7 @@ main(int argc, char **argv)
 	enum exit_code code;
 
 	file_open_standard();
+	shop_serve_hook(argv[0]);
 	mem_tune_for_daemon();
 	if (alias != NULL)
 		fprintf(stderr, "regent: warning: \"%s\" is deprecated; use \"%s\"\n",

@@ -50,8 +50,8 @@ test_lifecycle() {
 	cat "$at/log"
 }
 
-# Executes the Containerfile without a container engine. Only the instructions
-# that the file uses are supported.
+# Executes the last stage of the Dockerfile without a container engine. Only the
+# instructions that it uses are supported.
 build_image() {
 	local instruction rest
 	# Omitting -r joins continuation lines, and omitting quotes expands globs.
@@ -62,9 +62,9 @@ build_image() {
 		COPY) (cd "$out" && cp ${rest% *} "$out/image${rest##* }") ;;
 		RUN) chroot "$out/image" /bin/sh -c "$rest" </dev/null ;;
 		USER) user=$rest ;;
-		*) echo "unsupported Containerfile instruction: $instruction" && return 1 ;;
+		*) echo "unsupported Dockerfile instruction: $instruction" && return 1 ;;
 		esac || return 1
-	done <"$out/Containerfile"
+	done < <(sed '1,/^FROM [^ ]*$/d; s|--from=build /src/build/deb/||' "$top/Dockerfile")
 }
 
 # Starts a controller in the image as its unprivileged user, without capabilities and

@@ -159,12 +159,14 @@ static enum err
 start_agent(struct demo_daemons *d, const char *controllers, struct diag *diag)
 {
 	d->agent.name = "agent";
+	if (symlink(d->cli, SHOP_SCALE_HOOK) != 0 || symlink(d->cli, SHOP_OBSERVE_HOOK) != 0)
+		return err_errno(diag, "cannot create the demo's hooks");
 	if (configure(d, &d->agent, 0, arena_printf(d->arena,
 	    "id: " DEMO_AGENT "\n"
 	    "region: " DEMO_REGION "\n"
 	    "shm-dir: ''\n"
-	    "scale-command: [/bin/sh, -c, '" SHOP_SCALE_SCRIPT "']\n"
-	    "observe-command: [/bin/sh, -c, '" SHOP_OBSERVE_SCRIPT "']\n"
+	    "scale-command: [" SHOP_SCALE_HOOK "]\n"
+	    "observe-command: [" SHOP_OBSERVE_HOOK "]\n"
 	    "controllers:\n%s", controllers), diag) != OK)
 		return diag->code;
 	return demo_daemon_start(&d->agent, diag);

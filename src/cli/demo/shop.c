@@ -4,9 +4,15 @@
 
 #include <inttypes.h>
 #include <stdatomic.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
 
 #include "api/wire/wire.h"
 #include "net/http/http.h"
+
+#define SHOP_DESIRED_FILE "desired.json"
+#define SHOP_OBSERVED_FILE "observed.json"
 
 enum {
 	TICK_MS = 20,
@@ -213,6 +219,25 @@ apply_desired_replicas(struct shop *shop)
 	if (n != shop->stats.replicas)
 		IGNORE_RESULT(set_replicas(shop, (unsigned)n, &shop->stats.error));
 	buf_fini(&text);
+}
+
+void
+shop_serve_hook(const char *program)
+{
+	static char input[HOOK_INPUT_MAX];
+	bool scales = strcmp(program, SHOP_SCALE_HOOK) == 0;
+	struct buf text = { 0 };
+	enum err e;
+
+	if (!scales && strcmp(program, SHOP_OBSERVE_HOOK) != 0)
+		return;
+	if (fgets(input, sizeof(input), stdin) == NULL || strstr(input, "/checkout") == NULL)
+		e = ERR_NOTFOUND;
+	else if (scales)
+		e = file_write_atomic(SHOP_DESIRED_FILE, input, strlen(input), NULL);
+	else if ((e = file_read(SHOP_OBSERVED_FILE, HOOK_INPUT_MAX, &text, NULL)) == OK)
+		e = file_write_all(STDOUT_FILENO, text.data, text.len, NULL);
+	_exit(e == OK ? EXIT_SUCCESS : EXIT_FAILURE);
 }
 
 /* -- Load and reports ----------------------------------------------------- */

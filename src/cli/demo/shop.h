@@ -7,11 +7,9 @@
 
 #include "base/base.h"
 
-#define SHOP_DESIRED_FILE "desired.json"
-#define SHOP_OBSERVED_FILE "observed.json"
-#define SHOP_SCALE_SCRIPT \
-	"PATH=/usr/bin:/bin; grep /checkout >next.$$ && mv next.$$ " SHOP_DESIRED_FILE
-#define SHOP_OBSERVE_SCRIPT "PATH=/usr/bin:/bin; grep -q /checkout && cat " SHOP_OBSERVED_FILE
+/* The hooks are links to this program, because the host may have no shell. */
+#define SHOP_SCALE_HOOK "./regent-demo-scale"
+#define SHOP_OBSERVE_HOOK "./regent-demo-observe"
 
 enum {
 	SHOP_REPLICA_RATE = 8, /* requests per second that one replica can serve */
@@ -31,6 +29,8 @@ struct shop_stats {
 	struct diag error; /* why the latest report to the agent failed; empty if it did not */
 };
 
+/* Runs a hook and exits if `program`, which is argv[0], names one. */
+void shop_serve_hook(const char *program);
 /* Starts the services without load. They use the agent at `agent_port` on loopback. */
 MUST_CHECK enum err shop_new(unsigned agent_port, struct shop **ret, struct diag *diag);
 /* Stops the thread and frees the shop. Accepts NULL. */

@@ -1,0 +1,52 @@
+# Builds and tests the release artifacts, and attaches them to the run. It publishes nothing.
+name: release
+on:
+  push:
+    tags: ["v*"]
+  workflow_dispatch:
+permissions:
+  contents: read
+
+jobs:
+  packages:
+    strategy:
+      fail-fast: false
+      matrix:
+        runner: [ubuntu-24.04, ubuntu-24.04-arm]
+        debian: ["12", "13"]
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 90
+    container:
+      image: debian:${{ matrix.debian }}
+      # The tests create namespaces, and need a process 1 that reaps orphans.
+      options: --privileged --init
+    steps:
+      # Without git, the checkout would not be a repository.
+      - run: apt-get -q update && apt-get -q -y install ca-certificates git
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - run: git config --global --add safe.directory "$PWD"
+      - run: contrib/release --test --verify
+      - uses: actions/upload-artifact@v4
+        with:
+          name: debian-${{ matrix.debian }}-${{ runner.arch }}
+          path: build/dist
+
+  image:
+    strategy:
+      fail-fast: false
+      matrix:
+        runner: [ubuntu-24.04, ubuntu-24.04-arm]
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - run: contrib/release image
+      - run: docker run --rm "$(docker images regent --format '{{.ID}}')" regent demo --exit
+      - uses: actions/upload-artifact@v4
+        with:
+          name: image-${{ runner.arch }}
+          path: build/dist
