@@ -1,4 +1,4 @@
-# Ten failure and load scenarios for `regent simulate`; `regent help scenarios` lists
+# Ten failure and load scenarios for `regent policy simulate`; `regent help scenarios` lists
 # the keys. Six instances can serve 150 calls/s, and ten hosts send 100 calls/s. Events
 # start after five minutes.
 all:

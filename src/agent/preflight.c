@@ -86,7 +86,7 @@ agent_preflight(const struct agent_config *config, struct buf *summary, struct d
 	if (e == OK)
 		e = preflight_directory("shm-dir", config->shm_dir, diag);
 	if (e == OK)
-		e = preflight_directory("scale-directory", config->scale_directory, diag);
+		e = preflight_directory("scale-dir", config->scale_directory, diag);
 	if (e == OK)
 		e = preflight_command("scale-command", &config->scale_command, diag);
 	if (e == OK)

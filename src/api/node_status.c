@@ -131,9 +131,9 @@ own_expiry(const struct node *node, int64_t now_ns, struct arena *arena)
 		    now_ns >= node->status.certificate_until ? "expired" : "expires"),
 		.remedy = "Issue a new certificate into its pki-dir. It needs no restart.",
 		.command = node->member != 0 ?
-		    arena_printf(arena, "regent pki issue CA_DIR member/%" PRIu64
+		    arena_printf(arena, "regent auth cert issue CA_DIR member/%" PRIu64
 			" PKI_DIR --host HOST", node->member) :
-		    arena_printf(arena, "regent pki issue CA_DIR agent/" STR_FMT "/" STR_FMT
+		    arena_printf(arena, "regent auth cert issue CA_DIR agent/" STR_FMT "/" STR_FMT
 			" PKI_DIR", STR_ARG(node->region), STR_ARG(node->agent)) };
 }
 
@@ -148,12 +148,12 @@ file_expiry(const struct node_certificate *file, int64_t now_ns, struct arena *a
 			    "Then restart each refused agent with a new join token." :
 			    "Create a new issuer in its pki-dir. It needs no restart, and agents "
 			    "renew their certificates within two days.",
-			.command = "regent pki issuer CA_DIR PKI_DIR" };
+			.command = "regent auth issuer init CA_DIR PKI_DIR" };
 	return (struct expiry){ .instance = file->path, .until_ns = file->until,
 		.subject = arena_printf(arena, STR_FMT " certificate", STR_ARG(file->name)),
 		.effect = arena_printf(arena, "Connections that rely on " STR_FMT " fail",
 		    STR_ARG(file->path)), .note = "",
-		.remedy = str_eq_c(file->name, "front-proxy") ?
+		.remedy = str_eq_c(file->name, "front-proxy-ca-file") ?
 		    "Replace that file, and restart the controller." : "Replace that file.",
 		.command = "regent help tls" };
 }
@@ -351,12 +351,12 @@ connection_remedy(const char *error)
 	static const struct {
 		const char *part, *remedy;
 	} remedies[] = {
-		{ "expired", "Replace the expired certificate with regent pki issue. If its dates "
-		    "are right, correct the clock." },
+		{ "expired", "Replace the expired certificate with regent auth cert issue. "
+		    "If its dates are right, correct the clock." },
 		{ "not yet valid", "Synchronize the clocks of both hosts with NTP." },
-		{ "revoked", "Replace the revoked certificate with regent pki issue." },
+		{ "revoked", "Replace the revoked certificate with regent auth cert issue." },
 		{ "certificate", "Give both sides certificates from the same CA, and compare "
-		    "them with regent pki show." },
+		    "them with regent auth cert show." },
 		{ "TLS", "Check that no firewall or proxy blocks the port, and that both sides or "
 		    "neither have a pki-dir." },
 		{ "resolve", "Correct the host name or its DNS record." },

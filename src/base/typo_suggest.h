@@ -19,3 +19,21 @@ void nearest_try(struct nearest *nearest, struct str known);
  * describes the name, for example "setting". */
 enum err nearest_fail(const struct nearest *nearest, const char *kind,
     struct diag *diag);
+
+/* How a word relates to a known name, from the weakest to the strongest. */
+enum name_match {
+	MATCH_NONE,
+	MATCH_DESCRIPTION, /* It starts a word of the description. */
+	MATCH_PART, /* One of the two starts a word of the other, as in "pki" and "pki-dir". */
+	MATCH_TYPO,
+	MATCH_EXACT,
+};
+
+/* Returns how `word` relates to the name `known` and its `description`, which may be NULL. */
+enum name_match name_match(struct str word, struct str known, const char *description);
+
+/* Works like nearest_try(), but ranks by name_match() before the edit distance. A search must
+ * use only one of the two. */
+void nearest_try_described(struct nearest *nearest, struct str known, const char *description);
+/* Returns true if the best candidate of nearest_try_described() is more than MATCH_NONE. */
+bool nearest_is_related(const struct nearest *nearest);

@@ -1,7 +1,12 @@
 /* `regent completion`: generates shell completion scripts for bash, zsh and fish from
  * the command table. */
-#include "cli/core/command.h"
 #include "cli/help.h"
+
+/* The words that stand for `policy WORD`. */
+static const char *const opa_words[] = {
+#define OPA(name) #name,
+#include "cli/command.def"
+};
 
 static void
 add_option_words(const struct command *command, struct buf *out)
@@ -9,7 +14,7 @@ add_option_words(const struct command *command, struct buf *out)
 	const struct option *option = command->options;
 
 	for (; option != NULL && option->name != NULL; option++)
-		if (help_shows_option(option))
+		if (option_is_shown(option))
 			buf_printf(out, "--%s ", option->name);
 	buf_add_c(out, "--help");
 }
@@ -22,7 +27,7 @@ add_value_words(const struct command *command, struct buf *out)
 	const struct option *option = command->options;
 
 	for (; option != NULL && option->name != NULL; option++) {
-		if (!help_shows_option(option) || option->choices == NULL)
+		if (!option_is_shown(option) || option->choices == NULL)
 			continue;
 		buf_printf(out, "\t\"%s \"*\"--%s \"", command->name,
 		    option->name);
@@ -41,7 +46,9 @@ add_value_words(const struct command *command, struct buf *out)
 static void
 add_cases(struct buf *out)
 {
-	buf_add_c(out, "\tcase $line in\n");
+	for (size_t i = 0; i < ARRAY_LEN(opa_words); i++)
+		buf_printf(out, "%s\"%s \"*", i == 0 ? "\tcase $line in " : "|", opa_words[i]);
+	buf_add_c(out, ") line=\"policy $line\" ;; esac\n\tcase $line in\n");
 	for (size_t i = 0; commands[i] != NULL; i++) {
 		add_value_words(commands[i], out);
 		buf_printf(out, "\t\"%s \"*) options='", commands[i]->name);
@@ -51,7 +58,7 @@ add_cases(struct buf *out)
 	buf_add_c(out, "\tesac\n");
 }
 
-/* Appends the bash script. Two-word command names are completed one word at a time. */
+/* Appends the bash script. Command names are completed one word at a time. */
 static void
 complete_bash(struct buf *out)
 {
@@ -131,7 +138,7 @@ static void
 complete_fish_option(const struct command *command, const struct option *option,
     struct buf *out)
 {
-	if (!help_shows_option(option))
+	if (!option_is_shown(option))
 		return;
 	buf_printf(out, "complete -c regent -n '__regent_is %s' -l %s",
 	    command->name, option->name);
@@ -152,26 +159,38 @@ complete_fish_option(const struct command *command, const struct option *option,
 static void
 complete_fish(struct buf *out)
 {
-	buf_add_c(out, "function __regent_is\n"
+	struct first_word word;
+
+	buf_add_c(out, "function __regent_at\n"
 	    "\tset -l words (commandline -opc)[2..-1]\n"
+	    "\ttest \"$words\" = \"$argv\"\nend\n"
+	    "function __regent_is\n"
+	    "\tset -l words (commandline -opc)[2..-1]\n"
+	    "\tcontains -- \"$words[1]\"");
+	for (size_t i = 0; i < ARRAY_LEN(opa_words); i++)
+		buf_printf(out, " %s", opa_words[i]);
+	buf_add_c(out, "; and set words policy $words\n"
 	    "\tset -l n (count $argv)\n"
 	    "\ttest (count $words) -ge $n; "
-	    "and test \"$words[1..$n]\" = \"$argv\"\nend\n");
+	    "and test \"$words[1..$n]\" = \"$argv\"\nend\n"
+	    "complete -c regent -n __fish_use_subcommand -f "
+	    "-a 'help version completion dial-stdio'\n");
+	for (size_t i = 0; help_first_word(i, &word); i++) {
+		buf_printf(out, "complete -c regent -n __fish_use_subcommand -f -a %s -d ",
+		    word.word);
+		add_fish_string(word.summary, out);
+		buf_add_byte(out, '\n');
+	}
 	for (size_t i = 0; commands[i] != NULL; i++) {
 		const struct command *command = commands[i];
 		const struct option *option = command->options;
 		size_t first = strcspn(command->name, " ");
 
-		buf_printf(out, "complete -c regent "
-		    "-n __fish_use_subcommand -a %.*s -d ", (int)first,
-		    command->name);
-		add_fish_string(command->summary, out);
-		buf_add_byte(out, '\n');
 		for (size_t end = first, len; command->name[end] != '\0';
 		     end += len + 1) {
 			len = strcspn(command->name + end + 1, " ");
 			buf_printf(out, "complete -c regent -n "
-			    "'__regent_is %.*s' -f -a %.*s\n", (int)end,
+			    "'__regent_at %.*s' -f -a %.*s\n", (int)end,
 			    command->name, (int)len, command->name + end + 1);
 		}
 		for (; option != NULL && option->name != NULL; option++)
@@ -188,7 +207,7 @@ static const struct {
 	{ "fish", complete_fish },
 };
 
-enum err
+static enum err
 help_completion(const char *shell, struct buf *out, struct diag *diag)
 {
 	for (size_t i = 0; i < ARRAY_LEN(shells); i++) {

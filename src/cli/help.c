@@ -4,17 +4,11 @@
 
 #include <ctype.h>
 
-#include "cli/core/command.h"
+#include "base/typo_suggest.h"
 #include "cli/manual/topics.h"
 #include "decision/pipeline/pipeline.h"
 
 enum { HELP_COLUMN = 34 /* column at which option descriptions start */ };
-
-bool
-help_shows_option(const struct option *option)
-{
-	return option->kind != OPTION_UNSUPPORTED && option->help != NULL;
-}
 
 void
 help_add_choices(const struct option *option, const char *separator,
@@ -30,7 +24,7 @@ add_option(const struct option *option, struct buf *out)
 {
 	size_t from = out->len;
 
-	if (!help_shows_option(option))
+	if (!option_is_shown(option))
 		return;
 	if (option->letter != 0)
 		buf_printf(out, "  -%c, --%s", option->letter, option->name);
@@ -70,30 +64,34 @@ find_example(const struct command *command)
 	return NULL;
 }
 
-static void
-add_summary(const struct command *command, struct buf *out)
+bool
+help_first_word(size_t i, struct first_word *ret)
 {
-	buf_printf(out, "  %-24s %s\n", command->name, command->summary);
+	const struct first_word words[] = {
+#define TOP(ident) { command_##ident.name, command_##ident.summary, NULL },
+#define GROUP(word, summary, topic) { word, summary, topic },
+#include "cli/command.def"
+	};
+
+	if (i >= ARRAY_LEN(words))
+		return false;
+	*ret = words[i];
+	return true;
 }
 
+/* Appends the first screen. tests/cli/test_help.py keeps it within 24 lines of 80 columns. */
 static void
 add_overview(struct buf *out)
 {
-	buf_add_c(out, "regent: autoscaling and circuit breaking as policy\n\n"
-	    "Usage: regent COMMAND [OPTION...] [ARGUMENT...]\n");
-#define GROUP(text) buf_add_c(out, "\n" text ":\n");
-#define X(name) add_summary(&command_##name, out);
-#include "cli/command.def"
-#undef X
-	buf_add_c(out, "\nTopics:\n");
-	manual_add_topic_list(out);
-	buf_add_c(out, "\nExit status:\n");
-#define X(name, status, text) buf_printf(out, "  %-4d %s\n", status, text);
-#include "cli/core/exit.def"
-#undef X
-	buf_add_c(out, "\nRun regent COMMAND --help for a command's options, "
-	    "regent help TOPIC to read\na topic, or regent help WORD... to search "
-	    "the manual.\n");
+	struct first_word first;
+
+	buf_add_c(out, "Usage: regent COMMAND [OPTION...] [ARGUMENT...]\n");
+	for (size_t i = 0; help_first_word(i, &first); i++)
+		buf_printf(out, "  %-10s %s\n", first.word, first.summary);
+	buf_add_c(out,
+	    "\nEmergency stop: regent target override --all (see regent help overrides)\n"
+	    "regent help COMMAND shows subcommands and options, regent help topics lists the\n"
+	    "manual, regent help WORD... searches it, and regent version prints the version.\n");
 }
 
 void
@@ -124,22 +122,66 @@ help_command(const struct command *command, struct buf *out)
 	    "");
 }
 
-bool
-help_family(const char *word, struct buf *out)
+/* -- Groups --------------------------------------------------------------- */
+
+/* Returns the length of the first `depth` words in the command's name, each with its space, or
+ * 0 if the command is not in that group. */
+static size_t
+group_prefix_len(const struct command *command, const char *const *words, size_t depth)
 {
-	size_t len = strlen(word), from = out->len;
+	size_t at = 0;
 
-	for (size_t i = 0; commands[i] != NULL; i++) {
-		const char *name = commands[i]->name;
+	for (size_t i = 0; i < depth; i++) {
+		size_t len = strcspn(command->name + at, " ");
 
-		if (strncmp(name, word, len) != 0 || name[len] != ' ')
-			continue;
-		if (out->len == from)
-			buf_printf(out, "Usage: regent %s COMMAND [OPTION...] "
-			    "[ARGUMENT...]\n\nCommands:\n", word);
-		add_summary(commands[i], out);
+		if (command->name[at + len] != ' ' ||
+		    !str_eq_c(str_from(command->name + at, len), words[i]))
+			return 0;
+		at += len + 1;
 	}
-	return out->len > from;
+	return at;
+}
+
+size_t
+help_group_depth(const char *const *words, size_t n)
+{
+	size_t depth = 0;
+
+	for (size_t i = 0; commands[i] != NULL; i++)
+		while (depth < n && group_prefix_len(commands[i], words, depth + 1) > 0)
+			depth++;
+	return depth;
+}
+
+void
+help_add_list(const struct command *const *list, size_t n, size_t skip, struct buf *out)
+{
+	size_t width = 0;
+
+	for (size_t i = 0; i < n; i++)
+		width = MAX(width, strlen(list[i]->name + skip));
+	for (size_t i = 0; i < n; i++)
+		buf_printf(out, "  %-*s  %s\n", (int)width, list[i]->name + skip, list[i]->summary);
+}
+
+/* The commands of a group are adjacent in the table. */
+void
+help_group(const char *const *words, size_t depth, struct buf *out)
+{
+	const struct command *const *list = commands;
+	struct first_word first;
+	size_t n = 0, skip;
+
+	while ((skip = group_prefix_len(*list, words, depth)) == 0)
+		list++;
+	while (list[n] != NULL && group_prefix_len(list[n], words, depth) > 0)
+		n++;
+	buf_printf(out, "Usage: regent %.*sCOMMAND [OPTION...] [ARGUMENT...]\n", (int)skip,
+	    list[0]->name);
+	help_add_list(list, n, skip, out);
+	for (size_t i = 0; depth == 1 && help_first_word(i, &first); i++)
+		if (strcmp(first.word, words[0]) == 0)
+			buf_printf(out, "\nManual: regent help %s\n", first.topic);
 }
 
 /* -- Man page ------------------------------------------------------------- */
@@ -153,7 +195,7 @@ add_roff(const char *text, struct buf *out)
 static void
 add_roff_option(const struct option *option, struct buf *out)
 {
-	if (!help_shows_option(option))
+	if (!option_is_shown(option))
 		return;
 	buf_add_c(out, ".TP\n\\fB");
 	if (option->letter != 0)
@@ -200,7 +242,7 @@ add_roff_command(const struct command *command, struct buf *out)
 		add_roff_option(option, out);
 }
 
-void
+static void
 help_manual(struct buf *out)
 {
 	buf_add_c(out, ".TH REGENT 1\n.SH NAME\n"
@@ -224,7 +266,7 @@ help_manual(struct buf *out)
 /* -- The help command ----------------------------------------------------- */
 
 struct help_options {
-	bool man, html, schema, search;
+	bool man, html, schema;
 };
 
 static const struct option help_table[] = {
@@ -234,8 +276,6 @@ static const struct option help_table[] = {
 	    "Print the whole manual as one HTML file", NULL },
 	{ "schema", 0, OPTION_FLAG, offsetof(struct help_options, schema), NULL,
 	    "Print the JSON Schema of a target, a circuit or settings", NULL },
-	{ "search", 0, OPTION_FLAG, offsetof(struct help_options, search), NULL,
-	    "Search even if the words name a command or topic", NULL },
 	{ 0 },
 };
 
@@ -310,10 +350,12 @@ add_named(const struct call *call, const struct manual *manual, struct buf *out)
 		}
 		return true;
 	}
-	if (call->n_args == 1 && help_family(call->args[0], out) && topic != NULL)
-		buf_add_byte(out, '\n');
-	if (topic != NULL)
+	if (help_group_depth(call->args, call->n_args) == call->n_args)
+		help_group(call->args, call->n_args, out);
+	if (topic != NULL) {
+		buf_add_c(out, out->len > 0 ? "\n" : "");
 		manual_add_text(manual, topic, out);
+	}
 	return out->len > 0;
 }
 
@@ -328,29 +370,53 @@ add_help(const struct call *call, const struct manual *manual, struct buf *out)
 		manual_add_man(manual, topic, out);
 		return true;
 	}
-	return (!options->search && add_named(call, manual, out)) ||
-	    manual_search(manual, name, out);
+	if (strcmp(name, "topics") == 0) {
+		manual_add_topic_list(manual, out);
+		return true;
+	}
+	return add_named(call, manual, out) || manual_search(manual, name, out);
+}
+
+/* Fails with the topic or the commands that the arguments resemble. */
+static enum exit_code
+reject_words(const struct call *call, const struct manual *manual)
+{
+	struct buf hint = { 0 };
+	struct nearest nearest;
+	enum exit_code code;
+
+	nearest_init(&nearest, str_from_c(join_arguments(call)));
+	nearest_try_described(&nearest, STR("topics"), NULL);
+	for (size_t i = 0; i < manual->topics.n; i++)
+		nearest_try_described(&nearest, str_from_c(manual->topics.items[i].name), NULL);
+	if (nearest_is_related(&nearest))
+		buf_printf(&hint, "; did you mean " STR_FMT "?", STR_ARG(nearest.best));
+	else if (!help_suggest(call->args, call->n_args, 0, &hint))
+		buf_add_c(&hint, "; try other words, or see regent help topics");
+	code = command_usage(&command_help, "no command, topic or section matches%s",
+	    buf_cstr(&hint));
+	buf_fini(&hint);
+	return code;
 }
 
 static enum exit_code
 help_run(const struct call *call)
 {
 	const struct help_options *options = call->options;
+	const struct manual *manual;
 	struct buf out = { 0 };
 
 	if (options->schema)
 		return print_schema(call);
+	manual = load_manual(call->arena);
 	if (options->html)
-		manual_add_html(load_manual(call->arena), &out);
+		manual_add_html(manual, &out);
 	else if (call->n_args == 0 && options->man)
 		help_manual(&out);
 	else if (call->n_args == 0)
 		help_command(NULL, &out);
-	else if (!add_help(call, load_manual(call->arena), &out))
-		return call->n_args == 1 ?
-		    command_unknown(&command_help, call->args[0]) :
-		    command_usage(&command_help,
-			"no section of the manual matches; try fewer words");
+	else if (!add_help(call, manual, &out))
+		return reject_words(call, manual);
 	command_print(&out);
 	buf_fini(&out);
 	return EXIT_OK;
@@ -361,9 +427,10 @@ const struct command command_help = {
 	.arguments = "[COMMAND|TOPIC|WORD...]",
 	.args_max = MANUAL_QUERY_WORDS_MAX,
 	.summary = "Show help for a command, or read or search the manual",
-	.about = "Without arguments, lists the commands and the topics of the "
-	    "manual. Words that name neither are search terms: the best "
-	    "matching sections of the manual are shown.",
+	.about = "regent help topics lists the pages of the manual, regent help commands "
+	    "describes every command, and regent help errors explains the exit statuses. Words "
+	    "that name no command or topic are search terms: the best matching sections of "
+	    "the manual are shown.",
 	.options = help_table,
 	.options_size = sizeof(struct help_options),
 	.run = help_run,

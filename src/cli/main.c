@@ -1,19 +1,25 @@
 /* Entry point of the `regent` CLI: holds the command table, finds the
  * subcommand, parses its flags and dispatches to it. */
-#include <stdio.h>
-
-#include "base/deprecated.h"
 #include "base/redact.h"
 #include "cli/client/client.h"
-#include "cli/core/command.h"
 #include "cli/admin/multi_cluster.h"
 #include "cli/demo/shop.h"
+#include "cli/help.h"
 
 const struct command *const commands[] = {
 #define X(name) &command_##name,
 #include "cli/command.def"
-#undef X
 	NULL,
+};
+
+static const struct {
+	const char *word;
+	const struct command *command; /* NULL if Regent has no such tool */
+} opa_spellings[] = {
+#define OPA(name) { #name, &command_policy_##name },
+#include "cli/command.def"
+	{ "oracle", NULL },
+	{ "refactor", NULL },
 };
 
 /* Returns the number of leading arguments that spell the command `name`, or 0
@@ -37,70 +43,25 @@ match_name(const char *name, const char *const *words, size_t n)
 	return 0;
 }
 
-/* Returns the deprecated command name that the words start with, or NULL. */
-static const struct deprecated_name *
-find_alias(const char *const *words, size_t n)
-{
-	const struct deprecated_name *alias;
-
-	for (alias = deprecated_names; alias->old_name != NULL; alias++)
-		if (alias->kind == DEPRECATED_COMMAND &&
-		    match_name(alias->old_name, words, n) > 0)
-			return alias;
-	return NULL;
-}
-
 const struct command *
 command_find(const char *const *words, size_t n, size_t *ret_used)
 {
-	const struct deprecated_name *alias = find_alias(words, n);
-
 	for (size_t i = 0; commands[i] != NULL; i++) {
-		const char *name = commands[i]->name;
-		size_t used;
-
-		if (alias != NULL && strcmp(name, alias->new_name) == 0)
-			name = alias->old_name;
-		used = match_name(name, words, n);
+		size_t used = match_name(commands[i]->name, words, n);
 
 		if (used > 0) {
 			*ret_used = used;
 			return commands[i];
 		}
 	}
-	return NULL;
-}
-
-/* Returns the closest top-level command name within an edit distance of 2, or
- * an empty string. */
-static struct str
-closest_command(const char *word)
-{
-	struct str found = { 0 };
-	unsigned best = 3;
-
-	for (size_t i = 0; commands[i] != NULL; i++) {
-		struct str name = str_from(commands[i]->name,
-		    strcspn(commands[i]->name, " "));
-		unsigned distance = str_distance(name, str_from_c(word));
-
-		if (distance < best && distance < name.len)
-			best = distance, found = name;
+	for (size_t i = 0; i < ARRAY_LEN(opa_spellings); i++) {
+		if (opa_spellings[i].command != NULL &&
+		    match_name(opa_spellings[i].word, words, n) > 0) {
+			*ret_used = 1;
+			return opa_spellings[i].command;
+		}
 	}
-	return found;
-}
-
-enum exit_code
-command_unknown(const struct command *parent, const char *word)
-{
-	struct str suggestion = closest_command(word);
-
-	if (strcmp(word, "oracle") == 0 || strcmp(word, "refactor") == 0)
-		return command_usage(parent, "%s is not supported; use opa %s", word, word);
-	return suggestion.len == 0 ?
-	    command_usage(parent, "unknown command %s", word) :
-	    command_usage(parent, "unknown command %s; did you mean " STR_FMT
-		"?", word, STR_ARG(suggestion));
+	return NULL;
 }
 
 static enum exit_code
@@ -166,30 +127,36 @@ is_help(const char *word)
 	return strcmp(word, "--help") == 0 || strcmp(word, "-h") == 0;
 }
 
-/* Handles arguments that match no command. If the first one names a command
- * group, such as `bundle`, lists its subcommands. */
+/* Handles `n` arguments, at least one, that match no command. The name of a group, such as
+ * `bundle`, lists its subcommands. */
 static enum exit_code
 handle_unknown_command(const char *const *words, size_t n)
 {
-	struct buf text = { 0 }, family = { 0 };
-	enum exit_code code = EXIT_USAGE;
+	size_t depth = help_group_depth(words, n);
+	bool is_missing = depth > 0 && depth < n && words[depth][0] == '-';
+	struct buf text = { 0 };
+	enum exit_code code;
 
-	if (!help_family(words[0], &family))
-		return command_unknown(NULL, words[0]);
-	if (n > 1 && is_help(words[1])) {
-		command_print(&family);
-		code = EXIT_OK;
-	} else {
-		if (n > 1 && words[1][0] != '-')
-			buf_printf(&text, "regent: unknown command %s %s\n",
-			    words[0], words[1]);
-		else
-			buf_printf(&text, "regent %s: missing subcommand\n",
+	for (size_t i = 0; i < ARRAY_LEN(opa_spellings); i++)
+		if (opa_spellings[i].command == NULL &&
+		    strcmp(opa_spellings[i].word, words[0]) == 0)
+			return command_usage(NULL, "%s is not supported; use opa %s", words[0],
 			    words[0]);
-		buf_add_str(&text, buf_str(&family));
-		command_print_error(&text);
+	if (depth == n || (depth > 0 && is_help(words[depth]))) {
+		help_group(words, depth, &text);
+		command_print(&text);
+		buf_fini(&text);
+		return EXIT_OK;
 	}
-	buf_fini(&family);
+	buf_add_c(&text, is_missing ? "missing subcommand of" : "unknown command");
+	for (size_t i = 0; i < depth + !is_missing; i++)
+		buf_printf(&text, " %s", words[i]);
+	if (!help_suggest(words, n, depth, &text) && depth > 0) {
+		buf_add_c(&text, "\n\n");
+		help_group(words, depth, &text);
+		text.len--; /* command_usage() ends the last line. */
+	}
+	code = command_usage(NULL, "%s", buf_cstr(&text));
 	buf_fini(&text);
 	return code;
 }
@@ -202,21 +169,20 @@ main(int argc, char **argv)
 	const char *const *words = move_command_first(arena,
 	    (const char *const *)redact_arguments(arena, argc, argv) + 1, n);
 	const struct command *command = command_find(words, n, &used);
-	const struct deprecated_name *alias = find_alias(words, n);
+	size_t leading = options_leading(global_options, words, n);
 	enum exit_code code;
 
 	file_open_standard();
 	shop_serve_hook(argv[0]);
 	mem_tune_for_daemon();
-	if (alias != NULL)
-		fprintf(stderr, "regent: warning: \"%s\" is deprecated; use \"%s\"\n",
-		    alias->old_name, alias->new_name);
 	if (n > 0 && strcmp(words[0], "--version") == 0)
 		command = command_find((const char *[]){ "version" }, 1, &used);
-	if (n == 0 || is_help(words[0]))
+	if (n == 0 || (leading < n && is_help(words[leading])))
 		code = print_help(NULL);
+	else if (leading == n)
+		code = command_usage(NULL, "missing command");
 	else if (command == NULL)
-		code = handle_unknown_command(words, n);
+		code = handle_unknown_command(words + leading, n - leading);
 	else
 		code = run_command(arena, command, words + used, n - used);
 	arena_free(arena);

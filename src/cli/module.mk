@@ -88,6 +88,7 @@ regent_SOURCES = \
 	src/cli/explain/summary.c \
 	src/cli/help.c \
 	src/cli/help.h \
+	src/cli/suggest.c \
 	src/cli/doctor/checks.c \
 	src/cli/doctor/doctor.c \
 	src/cli/doctor/internal.h \

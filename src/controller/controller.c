@@ -157,7 +157,7 @@ run_join(const struct controller_config *config, struct diag *diag)
 	for (size_t i = 0; e == OK && i < config->n_members; i++)
 		if (config->members[i].id == config->id)
 			printf("Initialized member %llu in %s. Start it, then "
-			    "add it with `regent cluster add %llu %s`.\n",
+			    "add it with `regent cluster member add %llu %s`.\n",
 			    (unsigned long long)config->id, config->data_dir,
 			    (unsigned long long)config->id,
 			    config->members[i].address);
@@ -190,7 +190,7 @@ run_recover(const struct controller_config *config, struct diag *diag)
 		    "it, and it leads alone. Other members resynchronize "
 		    "from it after `regentd rejoin`, also "
 		    "on a new disk. Remove those that will not return with "
-		    "`regent cluster remove`.\n", (unsigned long long)config->id);
+		    "`regent cluster member remove`.\n", (unsigned long long)config->id);
 	return e;
 }
 
@@ -362,13 +362,12 @@ static enum err
 start_policy_services(struct controller *c, struct diag *diag)
 {
 	const struct runtime *rt = &c->rt;
-	struct decision_log_config log = rt->config->log;
+	struct decision_log_config log = decision_log_daemon_config(&rt->config->log,
+	    rt->config->data_dir, rt->metrics);
 	struct tick_logger logger = { .get_pool = opa_api_log_pool,
 		.write = opa_api_log_decision };
 	enum err e;
 
-	log.directory = rt->config->data_dir;
-	log.metrics = rt->metrics;
 	e = decision_log_new(rt->loop, &log, &c->decision_logger, diag);
 	if (e != OK)
 		return e;
@@ -436,7 +435,7 @@ list_cert_files(struct cert_files *files, const void *data)
 		buf_printf(&issuer, "%s/" PKI_ISSUER_CERT, config->pki_dir);
 	cert_files_add(files, "issuer", buf_cstr(&issuer), CERT_FILE_ISSUER);
 	buf_fini(&issuer);
-	cert_files_add(files, "front-proxy", config->front_proxy, CERT_FILE_CA_AT_START);
+	cert_files_add(files, "front-proxy-ca-file", config->front_proxy, CERT_FILE_CA_AT_START);
 	cert_files_add(files, "oidc-ca-file", config->oidc.ca_file, CERT_FILE_CA);
 	cert_files_add_trust(files, "otlp-pki", str_from_c(config->otlp.pki));
 	cert_files_add_trust(files, "decision-log-pki", str_from_c(config->log.pki));

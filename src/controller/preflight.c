@@ -53,7 +53,7 @@ check_client_credentials(const struct controller_config *config, struct diag *di
 	enum err e = OK;
 
 	if (config->front_proxy[0] != '\0')
-		e = preflight_for_key("front-proxy", pki_proxy_open(config->front_proxy,
+		e = preflight_for_key("front-proxy-ca-file", pki_proxy_open(config->front_proxy,
 		    config->front_proxy_name, &proxy, diag), diag);
 	pki_proxy_free(proxy);
 	/* controller_config_check() has verified that each entry ends with an absolute path. */

@@ -5,8 +5,10 @@
 #include <stdlib.h>
 
 #include "base/log.h"
+#include "base/typo_suggest.h"
 #include "daemon/daemon.h"
 #include "daemon/config_help.h"
+#include "value/duration.h"
 #include "value/yaml/yaml.h"
 #include "value/value.h"
 
@@ -48,7 +50,8 @@ static enum err
 unknown_key(const struct config_program *program, struct str name,
     const char *file, struct diag *diag)
 {
-	const struct config_key *nearest = program->keys, *key;
+	static const char *const flags[] = { "check", "config", "example", "help", "version" };
+	struct nearest nearest;
 
 	for (const struct config_removed_key *old = program->removed_keys;
 	    old != NULL && old->name != NULL; old++)
@@ -56,12 +59,27 @@ unknown_key(const struct config_program *program, struct str name,
 			return err_at(diag, ERR_INVAL, file, 0, 0, "the key %s was "
 			    "removed: set %s instead; see `regent help upgrades`",
 			    old->name, old->replacement);
-	for (key = program->keys; key->name != NULL; key++)
-		if (str_distance(name, str_from_c(key->name)) <
-		    str_distance(name, str_from_c(nearest->name)))
-			nearest = key;
+	nearest_init(&nearest, name);
+	for (const struct config_key *key = program->keys; key->name != NULL; key++)
+		nearest_try_described(&nearest, str_from_c(key->name), key->help);
+	for (size_t i = 0; file == NULL && i < ARRAY_LEN(flags); i++)
+		nearest_try_described(&nearest, str_from_c(flags[i]), NULL);
 	return err_at(diag, ERR_INVAL, file, 0, 0, "unknown key " STR_FMT
-	    ": did you mean %s?", STR_ARG(name), nearest->name);
+	    ": did you mean " STR_FMT "?", STR_ARG(name), STR_ARG(nearest.best));
+}
+
+static enum err
+unexpected_argument(const struct config_program *program, const char *arg, struct diag *diag)
+{
+	struct nearest nearest;
+
+	nearest_init(&nearest, str_from_c(arg));
+	for (const char *const *word = program->subcommands; word != NULL && *word != NULL; word++)
+		if (strcmp(*word, arg) != 0)
+			nearest_try_described(&nearest, str_from_c(*word), NULL);
+	if (nearest_is_related(&nearest))
+		return nearest_fail(&nearest, "subcommand", diag);
+	return err_set(diag, ERR_INVAL, "%s: unexpected argument", arg);
 }
 
 static void *
@@ -95,34 +113,48 @@ set_number(uint64_t *field, const struct config_key *key, const char *text,
 	if (*text < '0' || *text > '9' || *end != '\0' || n < key->min ||
 	    n > key->max)
 		return err_set(diag, ERR_INVAL, "%s: %s is not a number from "
-		    "%llu to %llu%s%s", key->name, text,
+		    "%llu to %llu", key->name, text,
 		    (unsigned long long)key->min,
-		    (unsigned long long)key->max,
-		    key->unit[0] == '\0' ? "" : " ", key->unit);
+		    (unsigned long long)key->max);
 	*field = n;
 	return OK;
 }
 
-/* A bare number is in the key's own unit. */
 static enum err
 set_duration(uint64_t *field, const struct config_key *key, const char *text,
     struct diag *diag)
 {
-	uint64_t n = 0;
-	int64_t parsed;
+	int64_t unit_ns = strcmp(key->unit, "us") == 0 ? NS_PER_US :
+	    strcmp(key->unit, "ms") == 0 ? NS_PER_MS : NS_PER_S;
+	uint64_t bare; /* Passed as a number, it gets an error that shows the missing unit. */
+	struct value v = str_to_u64(str_from_c(text), &bare) && bare <= INT64_MAX ?
+	    value_int((int64_t)bare) : value_string_c(text);
+	int64_t n;
+	enum err e = duration_read(v, key->name, unit_ns, (int64_t)key->min, (int64_t)key->max, &n,
+	    diag);
 
-	if (clock_parse_duration_in(str_from_c(text), key->unit, &parsed))
-		n = (uint64_t)parsed;
-	else if (!str_to_u64(str_from_c(text), &n))
-		return err_set(diag, ERR_INVAL, "%s: %s is not a duration such "
-		    "as 500ms or 30s (the resolution is 1%s)", key->name, text,
-		    key->unit);
-	if (n < key->min || n > key->max)
-		return err_set(diag, ERR_INVAL,
-		    "%s: %s is not between %llu%s and %llu%s", key->name, text,
-		    (unsigned long long)key->min, key->unit,
-		    (unsigned long long)key->max, key->unit);
-	*field = n;
+	if (e == OK)
+		*field = (uint64_t)n;
+	return e;
+}
+
+static enum err
+set_size(uint64_t *field, const struct config_key *key, const char *text, struct diag *diag)
+{
+	static const char *const units[] = { "MiB", "GiB", "TiB" }; /* each 2^10 times the last */
+	struct str number = str_from(text, strspn(text, "0123456789"));
+	unsigned unit = 0;
+	uint64_t n = 0;
+
+	while (unit < ARRAY_LEN(units) && strcmp(text + number.len, units[unit]) != 0)
+		unit++;
+	if (!str_to_u64(number, &n) || (unit == ARRAY_LEN(units) && strcmp(text, "0") != 0))
+		return err_set(diag, ERR_INVAL, "%s: %s is not a size such as 512MiB or 4GiB",
+		    key->name, text);
+	if (n > (key->max >> (10 * unit)) || (n << (10 * unit)) < key->min)
+		return err_set(diag, ERR_INVAL, "%s: %s is not between %lluMiB and %lluMiB",
+		    key->name, text, (unsigned long long)key->min, (unsigned long long)key->max);
+	*field = n << (10 * unit);
 	return OK;
 }
 
@@ -158,6 +190,8 @@ set_text(struct arena *arena, void *config, const struct config_key *key,
 		return set_number(field, key, text, diag);
 	case CONFIG_DURATION:
 		return set_duration(field, key, text, diag);
+	case CONFIG_SIZE:
+		return set_size(field, key, text, diag);
 	case CONFIG_TREE:
 		return yaml_to_value(arena, str_from_c(text), key->name, field,
 		    diag);
@@ -454,8 +488,7 @@ load_flags(struct loader *loader, int argc, char **argv, struct arena *arena,
 				words++;
 			if (words == NULL || *words == NULL ||
 			    *ret_subcommand != NULL)
-				return err_set(diag, ERR_INVAL,
-				    "%s: unexpected argument", arg);
+				return unexpected_argument(loader->program, arg, diag);
 			*ret_subcommand = *words;
 		}
 	}

@@ -6,79 +6,76 @@
 #include "daemon/config_help.h"
 #include "regent/version.h"
 
-/* Returns the unit to print next to a key's default. A duration has its own. */
-static const char *
-unit_label(const struct config_key *key)
-{
-	return key->type == CONFIG_DURATION ? "" : key->unit;
-}
-
 static const char *
 reload_label(const struct config_key *key)
 {
 	return key->reloadable ? " Reloadable." : "";
 }
 
+/* Appends the common keys, and then `heading` and the advanced ones. */
 static void
-show_help(const struct config_program *program)
+add_keys(const struct config_program *program, const char *heading,
+    void (*add_key)(const struct config_key *key, struct buf *out), struct buf *out)
 {
-	const struct config_key *key;
-	const char *const *subcommand;
+	for (const struct config_key *key = program->keys; key->name != NULL; key++)
+		if (key->common)
+			add_key(key, out);
+	buf_add_c(out, heading);
+	for (const struct config_key *key = program->keys; key->name != NULL; key++)
+		if (!key->common)
+			add_key(key, out);
+}
 
-	printf("%s: %s\n\nUsage: %s", program->name, program->summary,
-	    program->name);
-	for (subcommand = program->subcommands;
-	     subcommand != NULL && *subcommand != NULL; subcommand++)
-		printf("%s%s", subcommand == program->subcommands ? " [" : "|",
-		    *subcommand);
-	printf("%s [--config FILE] [--KEY VALUE]...\n\n",
+static void
+add_help_key(const struct config_key *key, struct buf *out)
+{
+	buf_printf(out, "  --%-24s %s%s", key->name, key->help, reload_label(key));
+	if (key->default_value != NULL && key->default_value[0] != '\0')
+		buf_printf(out, " [%s]", key->default_value);
+	buf_add_byte(out, '\n');
+}
+
+static void
+add_help(const struct config_program *program, struct buf *out)
+{
+	buf_printf(out, "%s: %s\n\nUsage: %s", program->name, program->summary, program->name);
+	for (const char *const *name = program->subcommands; name != NULL && *name != NULL; name++)
+		buf_printf(out, "%s%s", name == program->subcommands ? " [" : "|", *name);
+	buf_printf(out, "%s [--config FILE] [--KEY VALUE]...\n\n",
 	    program->subcommands == NULL ? "" : "]");
-	for (key = program->keys; key->name != NULL; key++)
-		printf("  --%-24s %s%s%s%s%s%s%s\n", key->name, key->help, reload_label(key),
-		    key->default_value == NULL ? "" : " [",
-		    key->default_value == NULL ? "" : key->default_value,
-		    key->default_value == NULL || unit_label(key)[0] == '\0' ?
-			"" :
-			" ",
-		    key->default_value == NULL ? "" : unit_label(key),
-		    key->default_value == NULL ? "" : "]");
-	printf("  --%-24s %s\n", "check", "Validate the configuration and exit.");
-	printf("  --%-24s %s\n  --%-24s %s\n  --%-24s %s\n", "config FILE",
-	    "Read these keys from a YAML file.", "example",
-	    "Print a commented configuration file.", "version",
-	    "Print the version.");
+	buf_add_c(out, "  --check                    Validate the configuration and exit.\n"
+	    "  --config FILE              Read the keys from a YAML file.\n"
+	    "  --example                  Print a commented configuration file.\n"
+	    "  --version                  Print the version.\n\nKeys:\n");
+	add_keys(program, "\nAdvanced keys:\n", add_help_key, out);
+}
+
+static void
+add_example_key(const struct config_key *key, struct buf *out)
+{
+	const char *value = key->default_value != NULL ? key->default_value :
+	    key->example != NULL ? key->example : "";
+
+	buf_printf(out, "\n# %s%s\n#%s:", key->help, reload_label(key), key->name);
+	if (key->type == CONFIG_TREE)
+		buf_printf(out, "\n%s", value);
+	else if (key->type == CONFIG_TEXTS || key->type == CONFIG_WORDS)
+		buf_printf(out, " [%s]\n", value);
+	else
+		buf_printf(out, "%s%s\n", value[0] == '\0' ? "" : " ", value);
 }
 
 void
 config_example(const struct config_program *program, struct buf *out)
 {
-	const struct config_key *key;
-
 	buf_printf(out, "# Configuration of %s. Every key is also a flag "
 	    "(--KEY VALUE), which\n# overrides this file. Commented-out "
 	    "values are the defaults, or examples for\n# keys that have no "
-	    "default. Durations take a unit, such as 500ms or 30s.\n"
+	    "default. Durations and sizes take a unit, such as 30s or 4GiB.\n"
 	    "# Relative paths start at this file's directory. SIGHUP applies reloadable keys.\n",
 	    program->name);
-	for (key = program->keys; key->name != NULL; key++) {
-		const char *value = key->default_value != NULL ?
-		    key->default_value :
-		    key->example != NULL ? key->example :
-					   "";
-		bool list = key->type == CONFIG_TEXTS ||
-		    key->type == CONFIG_WORDS;
-
-		buf_printf(out, "\n# %s%s%s%s%s\n#%s:", key->help, reload_label(key),
-		    unit_label(key)[0] == '\0' ? "" : " (", unit_label(key),
-		    unit_label(key)[0] == '\0' ? "" : ")", key->name);
-		if (key->type == CONFIG_TREE)
-			buf_printf(out, "\n%s", value);
-		else if (list)
-			buf_printf(out, " [%s]\n", value);
-		else
-			buf_printf(out, "%s%s\n", value[0] == '\0' ? "" : " ",
-			    value);
-	}
+	add_keys(program, "\n# -- Advanced keys, which a normal installation does not need --\n",
+	    add_example_key, out);
 }
 
 /* Appends text as roff, escaping backslashes and hyphens. */
@@ -133,11 +130,25 @@ add_sections(const struct config_section *section, struct buf *out)
 	}
 }
 
+static void
+add_roff_key(const struct config_key *key, struct buf *out)
+{
+	buf_add_c(out, ".TP\n.B ");
+	add_roff(out, key->name);
+	buf_add_byte(out, '\n');
+	add_roff(out, key->help);
+	buf_add_c(out, reload_label(key));
+	if (key->default_value != NULL && key->default_value[0] != '\0') {
+		buf_add_c(out, " Default: ");
+		add_roff(out, key->default_value);
+		buf_add_byte(out, '.');
+	}
+	buf_add_byte(out, '\n');
+}
+
 void
 config_manual(const struct config_program *program, struct buf *out)
 {
-	const struct config_key *key;
-
 	buf_printf(out, ".TH %s 8 \"\" \"Regent %s\"\n.SH NAME\n%s \\- ",
 	    program->name, REGENT_VERSION, program->name);
 	add_roff(out, program->summary);
@@ -154,26 +165,12 @@ config_manual(const struct config_program *program, struct buf *out)
 	}
 	buf_add_c(out, ".SH CONFIGURATION\nSet each key in the YAML file given "
 	    "by \\fB\\-\\-config\\fR, or as a flag, which overrides the "
-	    "file. Durations take a unit, such as 500ms or 30s. "
+	    "file. Durations and sizes take a unit, such as 30s or 4GiB. "
 	    "\\fB\\-\\-example\\fR prints a commented file, and "
 	    "\\fB\\-\\-check\\fR validates the configuration without starting. "
 	    "Relative paths in the file start at its directory. SIGHUP applies the "
 	    "reloadable keys, and logs the changed keys that need a restart.\n");
-	for (key = program->keys; key->name != NULL; key++) {
-		buf_add_c(out, ".TP\n.B ");
-		add_roff(out, key->name);
-		buf_add_byte(out, '\n');
-		add_roff(out, key->help);
-		buf_add_c(out, reload_label(key));
-		if (key->default_value != NULL && key->default_value[0] != '\0') {
-			buf_add_c(out, " Default: ");
-			add_roff(out, key->default_value);
-			if (unit_label(key)[0] != '\0')
-				buf_printf(out, " %s", unit_label(key));
-			buf_add_byte(out, '.');
-		}
-		buf_add_byte(out, '\n');
-	}
+	add_keys(program, ".SS Advanced keys\n", add_roff_key, out);
 	add_sections(program->sections, out);
 	if (program->limits)
 		add_limits(out);
@@ -198,7 +195,7 @@ config_show(const struct config_program *program, int argc, char **argv)
 
 	for (i = 1; i < argc; i++) {
 		if (strcmp(argv[i], "--help") == 0) {
-			show_help(program);
+			show_text(program, add_help);
 			return true;
 		}
 		if (strcmp(argv[i], "--version") == 0) {

@@ -27,6 +27,7 @@ enum config_type {
 	CONFIG_BOOL, /* bool */
 	CONFIG_NUMBER, /* uint64_t between min and max */
 	CONFIG_DURATION, /* uint64_t in the key's unit: "us", "ms" or "s" */
+	CONFIG_SIZE, /* uint64_t in MiB, written with MiB, GiB or TiB */
 	/* struct value with any YAML. The flag takes YAML text, such as {a: [1, 2]}. */
 	CONFIG_TREE,
 };
@@ -43,8 +44,8 @@ struct config_key {
 	/* Default, written as in the file. NULL means empty, 0 or false, and is
 	 * required for CONFIG_TREE. */
 	const char *default_value;
-	uint64_t min, max; /* Bounds of a number or duration, in `unit`. */
-	const char *unit; /* "ms", "bytes", or "" */
+	uint64_t min, max; /* Bounds of the field of a number, duration or size. */
+	const char *unit; /* Of a duration's field; otherwise "". */
 	const char *help; /* One or more sentences. */
 	/* Shown by --example if there is no default. For CONFIG_TREE,
 	 * commented-out lines. */
@@ -53,10 +54,13 @@ struct config_key {
 	 * options in a list's items, or fields at the second level of a tree. */
 	const char *const *paths;
 	bool reloadable; /* See reload.h. */
+	bool common; /* A normal installation may need it. The others are listed as advanced. */
 };
 
 /* Follows the help text in the row of a key that SIGHUP applies. */
 #define CONFIG_RELOADABLE .reloadable = true
+/* The same for a key that is not advanced. */
+#define CONFIG_COMMON .common = true
 
 enum {
 	CONFIG_FILE_MAX = 1 << 20, /* Size limit of the file, in bytes. */

@@ -94,7 +94,7 @@ preflight_expiry(const struct pki *pki, struct buf *summary, struct diag *diag)
 	clock_format_rfc3339(pki_until_ns(pki), until);
 	if (now_ns >= pki_until_ns(pki))
 		return err_set(diag, ERR_INVAL, "pki-dir: the certificate expired at %s: "
-		    "replace it with `regent pki issue`", until);
+		    "replace it with `regent auth cert issue`", until);
 	if (now_ns < pki_from_ns(pki))
 		return err_set(diag, ERR_INVAL, "pki-dir: the certificate is not valid before "
 		    "%s: check this host's clock", from);

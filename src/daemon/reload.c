@@ -60,7 +60,7 @@ field_size(const struct config_key *key)
 		[CONFIG_TEXTS] = sizeof(struct config_list),
 		[CONFIG_WORDS] = sizeof(struct config_list), [CONFIG_BOOL] = sizeof(bool),
 		[CONFIG_NUMBER] = sizeof(uint64_t), [CONFIG_DURATION] = sizeof(uint64_t),
-		[CONFIG_TREE] = sizeof(struct value),
+		[CONFIG_SIZE] = sizeof(uint64_t), [CONFIG_TREE] = sizeof(struct value),
 	};
 
 	return sizes[key->type];

@@ -59,7 +59,7 @@ def fleet(make_fleet):
                        "--grpc-address", f"0.0.0.0:{grpc}", validity="1d")
     fleet.http_port, fleet.grpc = http_port, grpc
     for user in ("ann", "bob"):
-        assert fleet.regent("role", "grant", user, "viewer").code == OK
+        assert fleet.regent("auth", "role", "grant", user, "viewer").code == OK
     return fleet
 
 

@@ -140,7 +140,7 @@ def test_agent_registration_creates_no_region(dev):
                                    region=f"r{i}")["code"] == "OK"
     assert dev.regent("target", "put", "own/shop/deployment/web", "-",
                       stdin="min: 1\nmax: 9\n").code == OK
-    assert not [r for r in dev.regent_json("region", "list")
+    assert not [r for r in dev.regent_json("cluster", "region", "list")
                 if r["region"].startswith("r")]
 
 

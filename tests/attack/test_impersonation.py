@@ -31,7 +31,7 @@ def sizes(agent):
 
 
 def registered_agents(fleet):
-    return {row["agent"] for row in fleet.regent_json("agent", "list")}
+    return {row["agent"] for row in fleet.regent_json("cluster", "agent", "list")}
 
 
 def report(agent, region="eu", **fields):
@@ -61,7 +61,7 @@ def test_stranger_gets_no_response_and_has_no_effect(secure, credentials):
     elif credentials == "another CA":
         tls = secure.issue("agent/eu/evil", authority="theirs")
     elif credentials == "expired":
-        # Validity is in whole seconds, and `pki issue` fails if it has already ended.
+        # Validity is in whole seconds, and `auth cert issue` fails if it has already ended.
         tls = secure.issue("agent/eu/evil", "4s")
         time.sleep(5)
     requests = [
@@ -213,13 +213,13 @@ def test_stolen_agent_wins_only_leases_by_label_and_ends_with_its_deletion(secur
     state = request("catch_up", region="eu", timeline=0, revision=0)
     assert {named, labeled} <= {row["key"] for row in state["changes"]}
     assert wait_until(leases, 60, "a lease") == [labeled]
-    secure.regent_json("agent", "delete", "eu/thief")
+    secure.regent_json("cluster", "agent", "delete", "eu/thief")
     wait_until(is_refused, 30, "the certificate is revoked")
 
 
 def test_backup_has_documents_but_no_private_key(secure, tmp_path):
     secure.regent_json("data", "put", "vault", "-", "--region", "eu", stdin='"opensesame"')
-    secure.regent_json("backup", str(tmp_path / "backup"))
+    secure.regent_json("cluster", "backup", str(tmp_path / "backup"))
     raw = (tmp_path / "backup").read_bytes()
     assert b"opensesame" in raw and b"PRIVATE KEY" not in raw
 
@@ -255,12 +255,12 @@ def test_stolen_member_acts_as_any_user_until_it_is_removed():
 
         for who in ("friend", "partner"):  # It can also reconnect.
             wait_until(lambda who=who: grant(who), 60, "the leader accepts the command")
-        assert '"ann"' in fleet.regent("audit", "list", "--json").out
+        assert '"ann"' in fleet.regent("cluster", "audit", "list", "--json").out
         assert not grant("second", member=1) and not grant("second", member=2)
-        wait_until(lambda: fleet.regent("cluster", "remove", "3").code == OK or
-                   "member/3" in fleet.regent("pki", "revocations").out, 60, "the removal")
+        wait_until(lambda: fleet.regent("cluster", "member", "remove", "3").code == OK or
+                   "member/3" in fleet.regent("auth", "revocation", "list").out, 60, "the removal")
         wait_until(lambda: not grant("friend") and "revoked" in fleet.logs(), 60, "the revocation")
-        assert not grant("second") and "second" not in fleet.regent("role", "list").out
+        assert not grant("second") and "second" not in fleet.regent("auth", "role", "list").out
 
 
 # -- Impersonated controller --------------------------------------------------
@@ -355,7 +355,7 @@ def test_agent_ignores_impersonated_controller(make_fleet):
     finally:
         fake.close()
     c.start()
-    assert fleet.regent("target", "set", WEB, "3", "--note", "x").code == OK
+    assert fleet.regent("target", "override", WEB, "--replicas", "3", "--note", "x").code == OK
     wait_until(lambda: sizes(agent)[-1] == 3, 60, "the agent follows the real controller")
 
 
@@ -406,13 +406,13 @@ def test_resource_agent_writes_only_its_own_objects(make_fleet):
 
 
 def test_churn_of_a_namespace_replaces_only_its_own_audit_records(make_fleet):
-    fleet = make_fleet(1, *FAST_ELECTION, "--resource-agents", "eu/a", "--db-max-size", "16")
+    fleet = make_fleet(1, *FAST_ELECTION, "--resource-agents", "eu/a", "--db-max-size", "16MiB")
     changes = 300
     with Client(fleet.any().agent_port, "/rpc") as client:
         for space in ["quiet"] + ["noisy"] * changes:
             assert client.request("command", agent="a", region="eu", cmd="target put", args={
                 "key": f"eu/{space}/deployment/web", "spec": SPEC, "note": "x" * 1000,
                 "managed_by": owner("a")})[0]["code"] == "OK"
-    accounts = [row["account"] for row in fleet.regent_json("audit", "list", "--limit", "1000")]
+    accounts = [row["account"] for row in fleet.regent_json("cluster", "audit", "list", "--limit", "1000")]
     assert "eu/:resources/quiet" in accounts
     assert 0 < accounts.count("eu/:resources/noisy") < changes

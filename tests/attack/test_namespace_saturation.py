@@ -58,7 +58,7 @@ class Teams:
 
     def user(self, name, namespace=None):
         """Returns the session of an admin of the region eu, or of one of its namespaces."""
-        self.fleet.regent_json("role", "grant", name, "admin", "--region", "eu",
+        self.fleet.regent_json("auth", "role", "grant", name, "admin", "--region", "eu",
                                *(("--namespace", namespace) if namespace else ()))
         folder, c = self.fleet.issue(f"operator/{name}"), self.fleet.any()
         context = ssl.create_default_context(cafile=f"{folder}/ca.pem")
@@ -128,7 +128,7 @@ def teams(request):
         stack.callback(prometheus.shutdown)
         fleet = stack.enter_context(running_fleet(
             1, *FAST_ELECTION, "--scaling-interval", getattr(request, "param", "1s"),
-            "--db-max-size", "16", "--write-rate-limit", "0", "--prometheus-url",
+            "--db-max-size", "16MiB", "--write-rate-limit", "0", "--prometheus-url",
             f"http://127.0.0.1:{prometheus.server_port}", validity="1d"))
         yield Teams(fleet, prometheus, stack)
 
@@ -220,7 +220,7 @@ def test_audit_space(teams):
     sre.write("target put", key=BLOG, spec=teams.spec())
     teams.blog.write("target set", key=BLOG, replicas=3)
     teams.blog.write("target resume", key=BLOG)
-    teams.fleet.regent_json("audit", "verify")
+    teams.fleet.regent_json("cluster", "audit", "verify")
 
 
 def test_storage(teams):

@@ -91,11 +91,11 @@ def fleet(provider):
         for region in ("eu", "us"):
             instance.regent_json("target", "put", f"{region}/shop/deployment/web",
                                  "-", stdin="{min: 1, max: 9}")
-        instance.regent_json("role", "grant", "root", "admin")
+        instance.regent_json("auth", "role", "grant", "root", "admin")
         # The leader must first learn that its peer supports group bindings.
-        wait_until(lambda: instance.regent("role", "grant", "group:admins", "admin").code == OK,
+        wait_until(lambda: instance.regent("auth", "role", "grant", "group:admins", "admin").code == OK,
                    30, "a group binding")
-        instance.entry.regent_json("role", "grant", "group:EU team", "author",
+        instance.entry.regent_json("auth", "role", "grant", "group:EU team", "author",
                                    "--region", "eu")
         wait_until(lambda: "loaded OIDC keys" in instance.entry.log_text(), 30, "keys")
         yield instance
@@ -141,9 +141,9 @@ def test_group_role_survives_forwarding_and_is_audited(fleet, provider):
     for region, code in (("eu", OK), ("us", REFUSED)):
         token = provider.token(header={"typ": "JWT"}, aud=["other", "regent"], azp="regent",
                                typ="ID", token_use="id")
-        result = cli(fleet, token, "target", "pause", f"{region}/shop/deployment/web", "--for", "1h")
+        result = cli(fleet, token, "target", "override", f"{region}/shop/deployment/web", "--for", "1h")
         assert result.code == code, result
-    audit = fleet.regent("audit", "list").out
+    audit = fleet.regent("cluster", "audit", "list").out
     assert "oidc:ann@example.com" in audit and "group:EU team" in audit
 
 
@@ -203,7 +203,7 @@ def test_bad_token_is_refused(fleet, provider, changes, reason):
 
 
 def test_certificate_still_works(fleet):
-    result = run_regent("role", "list", *endpoint(fleet)[:3], fleet.issue("operator/root"),
+    result = run_regent("auth", "role", "list", *endpoint(fleet)[:3], fleet.issue("operator/root"),
                         env={"REGENT_TOKEN": "for-another-cluster"})
     assert result.code == OK and "group:admins" in result.out, result
 
@@ -239,14 +239,14 @@ def test_session_and_event_stream_end_at_expiry(fleet, provider):
 
 
 def test_token_comes_from_a_file_or_a_context(fleet, provider):
-    fleet.entry.regent_json("role", "grant", "oidc:bob@example.com", "viewer")
+    fleet.entry.regent_json("auth", "role", "grant", "oidc:bob@example.com", "viewer")
     file = write(fleet.home, "token", provider.token(email="bob@example.com", groups=[]) + "\n")
     env = {"REGENT_CONTEXTS": os.path.join(fleet.home, "contexts.yaml")}
     assert run_regent("target", "list", *endpoint(fleet), "--token-file", file).code == OK
     for flag, value, code in (("--token-file", file, OK), ("--token-command", f"cat {file}", OK),
                               ("--token-command", f"cat {file}; false", USAGE),
                               ("--token-command", f"cat {file} {file}", USAGE)):
-        assert run_regent("context", "set", "a", *endpoint(fleet), flag, value, env=env).code == OK
+        assert run_regent("auth", "context", "set", "a", *endpoint(fleet), flag, value, env=env).code == OK
         result = run_regent("target", "list", "--context", "a", env=env)
         assert result.code == code and "eyJ" not in result.err, result
 
@@ -279,11 +279,11 @@ def test_grpc_follows_the_roles_of_the_token(make_fleet, provider):
     port = free_port()
     dev = make_fleet(0, *provider.flags(), "--grpc-address", f"[::ffff:127.0.0.1]:{port}",
                      validity="1d")
-    dev.regent_json("role", "grant", "group:x", "viewer", "--region", "eu", "--namespace", "shop")
+    dev.regent_json("auth", "role", "grant", "group:x", "viewer", "--region", "eu", "--namespace", "shop")
     for namespace in ("shop", "blog"):
         dev.regent_json("target", "put", f"eu/{namespace}/deployment/web", "-",
                         stdin="{min: 1, max: 9}")
-        dev.regent_json("target", "set", f"eu/{namespace}/deployment/web", "2", "--for", "1h")
+        dev.regent_json("target", "override", f"eu/{namespace}/deployment/web", "--replicas", "2", "--for", "1h")
 
     def status(token, namespace=""):
         """Returns the gRPC status of a call of the KEDA scaler. Without a namespace, it has no
@@ -310,7 +310,7 @@ def test_remote_listener_requires_a_token(make_fleet, provider, insecure):
     port = free_port()
     dev = make_fleet(0, *provider.flags(), *["--insecure"] * insecure, "--http-address",
                      f"[::ffff:127.0.0.1]:{port}", validity="1d")
-    dev.regent_json("role", "grant", "group:x", "viewer")
+    dev.regent_json("auth", "role", "grant", "group:x", "viewer")
     tls = ssl.create_default_context(cafile=os.path.join(trust_only(dev), "ca.pem"))
 
     def status(token):
@@ -331,7 +331,7 @@ def test_policy_cannot_read_the_token(make_fleet, provider):
           'package system.authz\nallow := indexof(json.marshal(input), "eyJ") < 0\n')
     write(dev.home, "bundle/scaling.rego", "package scaling\ndesired_replicas := 1\n")
     dev.regent_json("bundle", "push", os.path.join(dev.home, "bundle"), "--region", "eu")
-    dev.regent_json("role", "grant", "group:x", "viewer")
+    dev.regent_json("auth", "role", "grant", "group:x", "viewer")
     wait_until(lambda: fetch(dev, provider.token(), "/v1/data?region=eu")[0] == 200, 20, "200")
     assert fetch(dev, "eyJ", "/v1/data?region=eu")[0] == 401
 
@@ -339,15 +339,25 @@ def test_policy_cannot_read_the_token(make_fleet, provider):
 @pytest.mark.parametrize("changes", [{"issuer": "https://other.example"},
                                      {"jwks_uri": "http://192.0.2.1/"},
                                      {"token_endpoint": "https://a; script-src *"}])
-def test_bad_discovery_is_ignored_and_jwks_url_replaces_it(make_fleet, provider, changes):
+def test_bad_discovery_is_ignored(make_fleet, provider, changes):
     with contextlib.closing(HttpServer()) as issuer:
-        issuer.body = json.dumps({"issuer": issuer.url, "jwks_uri": issuer.url, **changes}).encode()
-        dev = make_fleet(0, "--oidc-issuer", issuer.url, "--oidc-audience", "regent",
-                         "--oidc-jwks-url", provider.url, "--oidc-groups-claim", "teams")
-        dev.entry, token = dev.any(), provider.token(iss=issuer.url, sub="1", teams="a")
-        dev.regent_json("role", "grant", "group:a", "viewer")
-        wait_until(lambda: '"oidc:1"' in fetch(dev, token)[1], 20, "the user")
+        issuer.body = json.dumps({"issuer": issuer.url, "jwks_uri": provider.url,
+                                  **changes}).encode()
+        dev = make_fleet(0, "--oidc-issuer", issuer.url, "--oidc-audience", "regent")
+        dev.entry, token = dev.any(), provider.token(iss=issuer.url, sub="1")
         dev.entry.wait_log("cannot discover")
+        assert '"oidc:1"' not in fetch(dev, token)[1]
+        assert "loaded OIDC keys" not in dev.entry.log_text()
+
+
+def test_groups_come_from_the_configured_claim(make_fleet, provider):
+    with contextlib.closing(HttpServer()) as issuer:
+        issuer.body = json.dumps({"issuer": issuer.url, "jwks_uri": provider.url}).encode()
+        dev = make_fleet(0, "--oidc-issuer", issuer.url, "--oidc-audience", "regent",
+                         "--oidc-groups-claim", "teams")
+        dev.entry, token = dev.any(), provider.token(iss=issuer.url, sub="1", teams="a")
+        dev.regent_json("auth", "role", "grant", "group:a", "viewer")
+        wait_until(lambda: '"oidc:1"' in fetch(dev, token)[1], 20, "the user")
 
 
 @pytest.mark.parametrize("flags, key", [

@@ -24,7 +24,7 @@ def test_agents_with_one_id_in_two_regions_are_unrelated(request, kind):
     fleet, agents = request.getfixturevalue(kind), {}
 
     def scale(region, replicas):
-        fleet.regent_json("target", "set", f"{region}/shop/deployment/web", str(replicas))
+        fleet.regent_json("target", "override", f"{region}/shop/deployment/web", "--replicas", str(replicas))
         wait_until(lambda: replicas in [call["desired"] for call in agents[region].hook_calls()],
                    60, f"the agent of {region} scales to {replicas}")
 
@@ -37,17 +37,17 @@ def test_agents_with_one_id_in_two_regions_are_unrelated(request, kind):
         scale(region, 4)
     scale("us", 8)
     for region, agent in agents.items():
-        wait_until(lambda r=region: "leases" in fleet.regent_json("agent", "show", f"{r}/scaler"),
+        wait_until(lambda r=region: "leases" in fleet.regent_json("cluster", "agent", "show", f"{r}/scaler"),
                    60, "the lease is counted")
-        row = fleet.regent_json("agent", "show", f"{region}/scaler")
+        row = fleet.regent_json("cluster", "agent", "show", f"{region}/scaler")
         assert (row["region"], row["leases"], row["liveness"].get("duplicate_id")) == (region, 1, None)
         agent.stop()
     for verb in ("show", "delete"):
-        result = fleet.regent("agent", verb, "scaler")
+        result = fleet.regent("cluster", "agent", verb, "scaler")
         assert result.code != OK and "REGION/scaler" in result.err, result
-    fleet.regent_json("agent", "delete", "us/scaler")
-    assert fleet.regent_json("agent", "show", "scaler")["region"] == "eu"
-    fleet.regent_json("agent", "delete", "scaler")
+    fleet.regent_json("cluster", "agent", "delete", "us/scaler")
+    assert fleet.regent_json("cluster", "agent", "show", "scaler")["region"] == "eu"
+    fleet.regent_json("cluster", "agent", "delete", "scaler")
 
 
 def test_handshake_flood_by_one_agent_does_not_lock_out_another_region(secure):
@@ -98,7 +98,7 @@ def test_region_cannot_take_all_connections(make_fleet):
 @pytest.fixture
 def admin(make_fleet):
     """Yields a session with a controller that has the regions eu and us and a small database."""
-    fleet = make_fleet(1, *FAST_ELECTION, "--db-max-size", "16")
+    fleet = make_fleet(1, *FAST_ELECTION, "--db-max-size", "16MiB")
     for region in ("eu", "us"):
         put_target(fleet, f"{region}/shop/deployment/web")
     with wire.Admin(fleet.any().socket, seconds=60 * SLOW) as session:

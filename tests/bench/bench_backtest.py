@@ -4,7 +4,7 @@
     bench_backtest.py [DAYS]
 
 generate_history fills a controller's directory for TARGETS targets (default 1000), and
-`regent replay` then reads that history. The programs come from $builddir.
+`regent policy replay` then reads that history. The programs come from $builddir.
 """
 import json
 import os
@@ -19,7 +19,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)),
 from fleet import Fleet, make_bundle, program  # noqa: E402
 
 TARGETS = int(os.environ.get("TARGETS", "1000"))
-SIZES = ("--metrics-retention-size", "8192", "--history-retention-size", "8192")
+SIZES = ("--metrics-retention-size", "8GiB", "--history-retention-size", "8GiB")
 
 
 def run_measured(argv):
@@ -52,7 +52,7 @@ def main(days):
         cluster.start()
         # Ranges longer than a day use one-minute blocks.
         output, wall, cpu, mib = run_measured([
-            program("regent"), "replay", bundle, "--region", "eu", "--json",
+            program("regent"), "policy", "replay", bundle, "--region", "eu", "--json",
             "--since", f"{max(days * 24, 25):.0f}h", "--socket", controller.socket])
         assert len(json.loads(output)["targets"]) == TARGETS
         for name, value in ("seconds", wall), ("processor", cpu), ("memory", mib):

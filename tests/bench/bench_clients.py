@@ -47,7 +47,7 @@ def client_env(agent):
 
 def count_attempts(fleet, agent, path, name):
     put_circuit(fleet, agent, name, RETRIES)
-    fleet.regent_json("circuit", "force", f"eu/shop/circuit/{name}", "closed")
+    fleet.regent_json("circuit", "override", f"eu/shop/circuit/{name}", "closed")
     wait_until(lambda: agent.peek(name).get("reason") == "forced closed", 60, "the override")
     with Dependency() as dependency, \
             Driver(path, f"{fleet.home}/{name}.log", client_env(agent)) as driver:

@@ -51,7 +51,7 @@ def percentile(values, percent):
 
 
 def fleet(members, *options):
-    return Fleet(members, "--db-max-size", "512", *options, validity="1d").start()
+    return Fleet(members, "--db-max-size", "512MiB", *options, validity="1d").start()
 
 
 def cpu_seconds(process):
@@ -195,7 +195,7 @@ def enforced():
             commits.append((time.monotonic() - sent) * 1000)
         admin.write("circuit force", key=key, state="closed")
         for i in range(AGENTS):
-            cluster.agent(f"n{i}", "eu", "--observe-interval", "60000")
+            cluster.agent(f"n{i}", "eu", "--observe-interval", "1m")
         wait_until(lambda: all(a.feed().get("in_sync")
                                for a in cluster.agents.values()),
                    TIMEOUT_S, "the agents are in sync")
@@ -409,7 +409,7 @@ def viewers():
     """Measures the fraction of a core that 16 dashboards add. Each tick changes more targets
     than the event stream lists, and each viewer polls its visible rows.
     """
-    cluster, pages = Fleet(0, "--scaling-interval", "1000").start(), []
+    cluster, pages = Fleet(0, "--scaling-interval", "1s").start(), []
     c = cluster.any()
 
     def cost():

@@ -78,7 +78,7 @@ def start(fleet, regentd):
                                    "actuator": {"agent": AGENTS[0]}} for name in TARGETS},
         "circuits": {circuit(name): {"service": name} for name in CIRCUITS}}))
     replicas = dict.fromkeys(TARGETS, 10)
-    return [BusyApplications(fleet.agent(name, "eu", "--scale-directory",
+    return [BusyApplications(fleet.agent(name, "eu", "--scale-dir",
                                          f"{fleet.home}/{name}.hook-log", hook=()), replicas)
             for name in AGENTS]
 

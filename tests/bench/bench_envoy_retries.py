@@ -43,7 +43,7 @@ def main():
         fleet.start()
         fleet.regent_json("circuit", "put", KEY, "-", "--create-region",
                           stdin="{service: payments, retries: 3, retry_budget: 0.1}")
-        fleet.regent_json("circuit", "force", KEY, "closed")
+        fleet.regent_json("circuit", "override", KEY, "closed")
         port = free_port()
         agent = fleet.agent("n1", "eu", "--grpc-address", f"127.0.0.1:{port}")
         wait_until(lambda: agent.peek("payments").get("settings"), 60, "the settings arrive")

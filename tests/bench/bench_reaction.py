@@ -115,7 +115,7 @@ def measure(fleet, phases):
             for name in factors}}))
     agents = [fleet.agent(f"n{i}", "eu", hook=(), *(
         ("--scale-command", "/bin/sh", "-c", 'cat >>"$0"', f"{fleet.home}/n0.hook-log",
-         "--observe-interval", "10000") if i == 0 else ())) for i in range(AGENTS)]
+         "--observe-interval", "10s") if i == 0 else ())) for i in range(AGENTS)]
     time_until(lambda: all(agent.peek(f"pay-{phases - 1}").get("state") for agent in agents))
     repeat(agents[0], 5, done, lambda connection: push_load(connection, factors))
     warm = time.monotonic() + WINDOW_S

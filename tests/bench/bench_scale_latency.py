@@ -33,7 +33,7 @@ def measure(fleet, plane, rounds):
     leader = fleet.leader()
     threading.Thread(target=watch, daemon=True).start()
     for size in [1 + i % 2 for i in range(rounds + 1)]:
-        leader.regent_json("target", "set", KEY, str(size))
+        leader.regent_json("target", "override", KEY, "--replicas", str(size))
         replicas = None
         while replicas != size:
             replicas, changed_ns = changes.get(timeout=60)

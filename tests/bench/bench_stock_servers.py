@@ -310,7 +310,7 @@ def start_regent(fleet, url, folder):
         targets = write(folder, "targets.yaml",
                         file.read().replace("mode: observe", "mode: enforce"))
     fleet.start()
-    fleet.agent("node-1", "local", "--scale-directory", f"{fleet.home}/requested",
+    fleet.agent("node-1", "local", "--scale-dir", f"{fleet.home}/requested",
                 "--observe-command", "/bin/sh", "-c",
                 'read -r line; line=${line#*/deployment/}; exec cat "$0/${line%%\\"*}"',
                 f"{fleet.home}/observed",

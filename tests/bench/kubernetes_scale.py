@@ -120,7 +120,7 @@ def measure(plane, fleet, pool, count):
     count_requests_by_flow_schema(plane, namespace)
     processes = {"controller": fleet.start().any(),
                  "agent": fleet.agent("scaler", "eu", *plane.agent_flags(token),
-                                      "--kubernetes-resources", "--observe-interval", "5000",
+                                      "--kubernetes-resources", "--observe-interval", "5s",
                                       hook=())}
     start = time.monotonic()
     scaled, deployments = wait_scaled(plane, count)
@@ -142,7 +142,7 @@ def main(count="2000"):
     with tempfile.TemporaryDirectory(prefix="regent-kubernetes-") as folder, \
             concurrent.futures.ThreadPoolExecutor(4) as pool:
         plane = ControlPlane(folder)
-        fleet = Fleet(1, "--resource-agents", "eu/scaler", "--db-max-size", "1024", validity="1d")
+        fleet = Fleet(1, "--resource-agents", "eu/scaler", "--db-max-size", "1GiB", validity="1d")
         try:
             for name, value in measure(plane.start(controllers=""), fleet, pool, int(count)):
                 print(name, round(value, 3), flush=True)

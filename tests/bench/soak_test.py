@@ -32,8 +32,8 @@ REPORT_S = 2  # interval between the applications' reports
 QUIET_S = 900
 KILL_S, DOWNTIME_S = (900, 2700), (5, 600)  # ranges of the kill interval and the downtime
 # The log is kept short, so that a restarted member often needs a snapshot.
-CONTROLLER = ("--election-timeout", "20000", "--snapshot-entries", "128")
-AGENT = ("--controller-timeout", "30000")
+CONTROLLER = ("--election-timeout", "20s", "--snapshot-entries", "128")
+AGENT = ("--controller-timeout", "30s")
 AGENTS = ("node-1", "node-2")
 # The peak calls per second of each target, and the hour of the peak.
 TARGETS = {"checkout": (900, 19), "search": (1500, 21), "catalog": (600, 13),
@@ -77,17 +77,17 @@ PLAN = [
     (0.7, "push", "double the replicas at night", {"night_factor": 0.5, "thresholds": {
         "circuit_error_rate": 0.05}}),
     (1.6, "run_command", "bundle", "rollback", "--region", "eu"),
-    (2.0, "run_command", "target", "set", target("search"), "20", "--for", "40m"),
+    (2.0, "run_command", "target", "override", target("search"), "--replicas", "20", "--for", "40m"),
     (2.5, "push", "enable staged rollouts", {"regent": {"rollout": ROLLOUT}}),
     (3.0, "push", "fewer replicas at night, higher error threshold", {
         "regent": {"rollout": ROLLOUT}, "night_factor": 1.6,
         "thresholds": {"circuit_error_rate": 0.5}}),
     (4.0, "capacity", 45),
-    (5.9, "run_command", "target", "pause", target("login"), "--for", "20m"),
-    (15.0, "run_command", "circuit", "force", circuit("stock"), "open", "--for", "10m"),
+    (5.9, "run_command", "target", "override", target("login"), "--for", "20m"),
+    (15.0, "run_command", "circuit", "override", circuit("stock"), "open", "--for", "10m"),
     (18.5, "capacity", 60),
-    (20.0, "run_command", "target", "pause", target("catalog")),
-    (21.0, "run_command", "target", "resume", target("catalog")),
+    (20.0, "run_command", "target", "override", target("catalog")),
+    (21.0, "run_command", "target", "release", target("catalog")),
     (22.0, "run_command", "bundle", "rollback", "--region", "eu"),
 ]
 
@@ -198,7 +198,7 @@ class SoakTest:
                         for name in TARGETS},
             "circuits": {circuit(name): {"service": name} for name in CIRCUITS}}))
         for name in AGENTS:
-            self.fleet.agent(name, "eu", *AGENT, "--scale-directory",
+            self.fleet.agent(name, "eu", *AGENT, "--scale-dir",
                              os.path.join(self.fleet.home, name + ".hook-log"),
                              hook=(), env=self.clock.env())
 
@@ -265,9 +265,9 @@ class SoakTest:
             controller.argv[controller.argv.index(CONTROLLER[0]) + 1] = "1000"
         self.fleet.start().wait_converged()
         for controller in self.fleet.controllers.values():
-            summary = self.regent(controller, "replay", "--exact", "--since", "7d", "--json")
-            history = self.regent(controller, "history", "target", target("search"),
-                                  "--since", "7d", "-o", "json")
+            summary = self.regent(controller, "policy", "replay", "--exact", "--since", "7d", "--json")
+            history = self.regent(controller, "target", "history", target("search"),
+                                  "--since", "7d", "--json")
             print(controller.name, summary, file=sys.stderr)
             summary, times = summary.json(), [row["time"] / 1e9 for row in history.lines()]
             equal = summary["decisions"] - summary["differing"] - summary["unknown"] - \

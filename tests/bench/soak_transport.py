@@ -112,7 +112,7 @@ class Soak:
     def write(self):
         self.counts["writes"] += 1
         state = ("open", "closed")[self.counts["writes"] % 2]
-        self.revision = self.fleet.regent_json("circuit", "force", KEY, state)["revision"]
+        self.revision = self.fleet.regent_json("circuit", "override", KEY, state)["revision"]
 
     def wait_current(self):
         for agent in self.agents:
@@ -222,7 +222,7 @@ def leaked_descriptors(before):
 
 
 def main(minutes, sanitized=None):
-    fleet = Fleet(3, "--election-timeout", "3000", validity=VALIDITY)
+    fleet = Fleet(3, "--election-timeout", "3s", validity=VALIDITY)
     try:
         soak = Soak(fleet, sanitized)
         controllers = steady_descriptors(soak.controllers)

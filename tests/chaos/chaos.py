@@ -145,7 +145,7 @@ class StoreRun(Run):
 
     def __init__(self, seed, log):
         super().__init__(seed, log, (*FAST_ELECTION, "--snapshot-entries", "512",
-                                     "--scaling-interval", "600000"))
+                                     "--scaling-interval", "10m"))
         self.history, self.values = [], itertools.count(1)
 
     @staticmethod

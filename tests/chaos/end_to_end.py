@@ -48,7 +48,7 @@ class EndToEndRun(Run):
     """Three members, three agents, and the monitor that checks them."""
 
     def __init__(self, seed, log):
-        super().__init__(seed, log, ("--scaling-interval", "1000", "--snapshot-entries", "512"))
+        super().__init__(seed, log, ("--scaling-interval", "1s", "--snapshot-entries", "512"))
         self.quiet, self.dependency_is_up = False, True
         self.revoked, self.damaged = set(), set()  # Each holds IDs.
         self.load = {name: BOUNDS[name][0] + 2 for name in BOUNDS}  # In replicas.
@@ -136,7 +136,7 @@ class EndToEndRun(Run):
         sizes = self.rng.sample(range(BOUNDS[name][0], BOUNDS[name][1] + 1), 2)
         size = sizes[sizes[0] == self.workloads[name].read()[0]]
         self.log(f"  {name} is set to {size}")
-        (send or self.command)("target", "set", target_key(name), str(size))
+        (send or self.command)("target", "override", target_key(name), "--replicas", str(size))
 
     def work(self, send=None):
         """Changes the load, a size and a circuit, so that every agent has something to do."""
@@ -145,8 +145,8 @@ class EndToEndRun(Run):
         self.load[name] = self.rng.randint(*BOUNDS[name])
         self.forced = "open" if self.forced == "closed" else "closed"
         self.log(f"  {name} needs {self.load[name]}, and {FORCED} is forced {self.forced}")
-        send("circuit", "force", circuit_key(FORCED), self.forced)
-        self.try_command("target", "resume", target_key(name))  # It may have no override.
+        send("circuit", "override", circuit_key(FORCED), self.forced)
+        self.try_command("target", "release", target_key(name))  # It may have no override.
         self.resize(self.rng.choice([other for other in BOUNDS if other != name]), send)
 
     def push_bundle(self, extra, *options):
@@ -162,7 +162,7 @@ class EndToEndRun(Run):
             self.fleet.issue(f"agent/eu/{agent.id}")
         else:
             write(self.fleet.home, agent.id + ".token",
-                  self.command("agent", "token", f"eu/{agent.id}").out)
+                  self.command("cluster", "agent", "token", f"eu/{agent.id}").out)
 
     def settle(self):
         """Waits until the agents enforce a state that was read from now on."""
@@ -193,7 +193,7 @@ class EndToEndRun(Run):
         agent = self.fleet.agent(
             identifier, "eu", *credentials, "--labels", "role=scaler",
             "--scale-command", HOOK, "scale", identifier, home,
-            "--observe-command", HOOK, "observe", identifier, home, "--observe-interval", "2000",
+            "--observe-command", HOOK, "observe", identifier, home, "--observe-interval", "2s",
             proxied=True, hook=(), start=False)
         self.prepare(agent)
         self.give_credentials(agent)
@@ -203,7 +203,7 @@ class EndToEndRun(Run):
     def set_up(self):
         authority = os.path.join(self.fleet.home, "authority")
         for member in self.controllers():
-            result = run_regent("pki", "issuer", authority, f"{authority}-member-{member.id}")
+            result = run_regent("auth", "issuer", "init", authority, f"{authority}-member-{member.id}")
             assert result.code == OK, result
         self.fleet.start()
         self.command("notify", "add", "oncall", "--webhook", self.receiver.url)

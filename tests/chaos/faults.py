@@ -202,13 +202,13 @@ def new_member(run):
     member.join([member, *run.controllers()])
     subprocess.run([member.argv[0], "join", *member.argv[1:]], check=True,
                    capture_output=True, timeout=RECOVERY_TIMEOUT_S)
-    retry_command(run, "cluster", "add", str(member.id), f"127.0.0.1:{member.peer_port}")
+    retry_command(run, "cluster", "member", "add", str(member.id), f"127.0.0.1:{member.peer_port}")
     run.add(member)
     run.wait_healthy()
     if run.rng.random() < 0.5:
         run.request("cluster", "transfer-leader", str(member.id))
     yield
-    retry_command(run, "cluster", "remove", str(member.id))
+    retry_command(run, "cluster", "member", "remove", str(member.id))
     wait_until(lambda: not member.is_running(), RECOVERY_TIMEOUT_S,
                "the removed member exits")
     run.remove(member)

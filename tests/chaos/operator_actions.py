@@ -59,7 +59,7 @@ def move_from_isolated_agent(run):
 
 def delete_and_enroll_agent(run):
     name, agent, successor = pick_actuator(run)
-    run.command("agent", "delete", agent.id)
+    run.command("cluster", "agent", "delete", agent.id)
     run.put_target(name, successor.id)
     run.resize(name)
     run.revoked.add(agent.id)
@@ -95,10 +95,10 @@ def scale_during_outage(run):
 def emergency_stop(run):
     """Stops Regent, scales by hand, and loses the leader and an agent meanwhile."""
     scope = run.rng.choice((["--all"], ["--region", "eu"], ["--namespace", "shop"]))
-    run.command("circuit", "force", circuit_key(FORCED), "open")
+    run.command("circuit", "override", circuit_key(FORCED), "open")
     run.forced = "open"
-    run.command("target", "pause", *scope)
-    run.command("circuit", "force", *scope, "closed")
+    run.command("target", "override", *scope)
+    run.command("circuit", "override", *scope, "closed")
     run.pause(AUTHORITY_S)  # Covers the delivery, and the hooks that had started.
     for name, bounds in BOUNDS.items():
         run.load[name] = run.rng.randint(*bounds)
@@ -114,7 +114,7 @@ def emergency_stop(run):
     for name, workload in run.workloads.items():
         if workload.read() != frozen[name]:
             raise Violation(f"{name} was scaled during an emergency stop")
-    run.command("target", "resume", *scope)
+    run.command("target", "release", *scope)
     run.command("circuit", "release", *scope)
 
 
@@ -137,7 +137,7 @@ def crash_replica_during_outage(run):
     run.wait_healthy()
     run.command("target", "delete", pool.KEY)
     site.agent.stop(RECOVERY_TIMEOUT_S)
-    run.command("agent", "delete", site.agent.id)
+    run.command("cluster", "agent", "delete", site.agent.id)
     site.close()
     site.agent.assert_no_crash()
 
@@ -147,10 +147,10 @@ def crash_replica_during_outage(run):
 
 def restore(run):
     backup = os.path.join(run.fleet.home, "backup")
-    run.command("backup", backup)
+    run.command("cluster", "backup", backup)
     yield
     with run.monitor.erasing_history():
-        run.command("restore", backup, "--yes")
+        run.command("cluster", "restore", backup, "--yes")
 
 
 def recover(run):
@@ -224,7 +224,7 @@ def damage(change, leader):
     """Damages the member to which an actuator subscribes, as the leader or as a follower."""
     def inject(run):
         name, agent, _ = pick_actuator(run)
-        run.try_command("target", "resume", target_key(name))
+        run.try_command("target", "release", target_key(name))
         followed = run.wait(lambda: agent.feed().get("controller"), f"{agent.name} subscribes")
         [member] = [c for c in run.controllers()
                     if followed == f"127.0.0.1:{agent.proxies[c.id].port}"]
@@ -266,7 +266,7 @@ def rotate_and_revoke(run, daemon, identity, host=None):
     run.fleet.issue(identity, host=host)
     run.wait(lambda: daemon.log_text().count("loaded new credentials") > n_loads,
              f"{daemon.name} loads its new certificate")
-    run.command("pki", "revoke", old)
+    run.command("auth", "cert", "revoke", old)
     yield
 
 

@@ -33,7 +33,7 @@ class Pool:
             "nginx": os.path.realpath(write(fleet.home, "nginx/pool.conf", ""))}]}))
         name = f"pool-{self.ports[0]}"
         self.agent = Agent(fleet.home, name, "eu", fleet.endpoints(), (
-            "--config", config, "--observe-interval", "3000",
+            "--config", config, "--observe-interval", "3s",
             "--pki-dir", fleet.issue(f"agent/eu/{name}")), hook=())
 
     def replicas(self):

@@ -61,7 +61,7 @@ def test_agent_leaves_a_follower_whose_disk_hangs():
             fleet.regent_json("cluster", "transfer-leader")
             wait_until(lambda: fleet.leader() is not used, 60, "another member leads")
         run.set_disk(used, "hang")
-        fleet.leader().regent_json("circuit", "force", key, "open")
+        fleet.leader().regent_json("circuit", "override", key, "open")
         wait_until(lambda: agent.peek("pay").get("allow") is False, 60, "the agent follows")
         run.set_disk(used, "")
     finally:

@@ -47,7 +47,7 @@ def simulate(name):
                 "roots": [""], "metadata": {"regent": {"scaling": scaling, "circuit": circuit}}})):
             with open(os.path.join(folder, file), "w", encoding="utf-8") as out:
                 json.dump(value, out)
-        done = subprocess.run([REGENT, "simulate", SCENARIOS, folder, "-o", "json"],
+        done = subprocess.run([REGENT, "policy", "simulate", SCENARIOS, folder, "--json"],
                               capture_output=True, text=True, check=False)
     if done.returncode != 0:
         sys.exit(done.stderr)

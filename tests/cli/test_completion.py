@@ -38,7 +38,9 @@ def completions(shell, folder, *words):
 def test_completes_commands_flags_values_and_files(shell, tmp_path):
     (tmp_path / "policy.rego").write_text("package a\n")
     for words, want in {
-        ("ev",): {"eval"},
+        ("po",): {"policy"},
+        ("cluster", "agent", "t"): {"token"},
+        ("policy", "eval", "--format", "p"): {"pretty"},
         ("notify", "t"): {"test"},
         ("eval", "--cov"): {"--coverage", "--coverage-runs"},
         ("eval", "--format", "p"): {"pretty"},

@@ -1,8 +1,10 @@
-"""Every command has a usage example that parses."""
+"""The help screens, usage examples, and suggestions for unknown names."""
 import os
 import re
 import shlex
 import subprocess
+
+import pytest
 
 REGENT = os.path.abspath(os.path.join(os.environ.get("builddir", "."),
                                       "regent"))
@@ -17,12 +19,58 @@ def run(*words):
 def test_each_command_has_a_valid_example():
     """With --help appended, the whole command line is parsed but not run."""
     manual = run("help", "--man")[1].replace("\\-", "-").replace("\\(aq", "'")
-    shown = run("help")[1].partition("\nTopics:\n")[0]
-    commands = re.findall(r"^  ([a-z-]+(?: [a-z-]+)*) {2,}", shown, re.M)
-    assert "bundle push" in commands and "top" in commands
+    commands = re.findall(r"^ *regent ([a-z -]+): ", run("help", "commands")[1], re.M)
+    assert "bundle push" in commands and "cluster agent list" in commands
     for name in commands:
         example = re.search(rf"^Example: \\fBregent ({name}\b.*)\\fR$", manual,
                             re.M)
         assert example, f"{name} has no line in src/cli/core/example.def"
         code, shown = run(*shlex.split(example[1]), "--help")
         assert code == 0 and f"Example: regent {example[1]}\n" in shown, shown
+
+
+def test_first_screen_and_each_group_fit_a_terminal():
+    code, first = run()
+    assert code == 0 and first == run("help")[1]
+    words = re.findall(r"^  (\S+)", first, re.M)
+    groups = [word for word in words if run(word, "--help")[1].startswith("Usage:")]
+    assert "init" in words and "eval" not in words and "target" in groups
+    for screen in first, *(run(group)[1] for group in groups):
+        assert len(screen.splitlines()) <= 24, screen
+        assert max(map(len, screen.splitlines())) <= 80, screen
+    for group in groups:
+        listing = run(group)[1]
+        assert run("help", group)[1].startswith(listing)
+        topic = re.search(r"^Manual: regent help (\S+)$", listing, re.M)[1]
+        assert re.search(r"^=+$", run("help", topic)[1], re.M), topic
+
+
+def test_opa_spelling_is_the_policy_command():
+    for words in ["eval", "-f", "raw", "1 + 1"], ["test", "--help"], ["fmt", "--nosuch"]:
+        assert run(*words) == run("policy", *words)
+    assert run("eval", "-f", "raw", "1 + 1") == (0, "2\n")
+
+
+@pytest.mark.parametrize("line, suggestion", [
+    ("statsu", "status"), ("backup file", "cluster backup"), ("simulate", "policy simulate"),
+    ("agent list", "cluster agent list"), ("role grant ann admin", "auth role grant"),
+    ("--socket s region list", "cluster region list"), ("history target web", "target history"),
+    ("default-policy", "policy default"), ("bundle puhs", "bundle push"),
+    ("cluster add 4", "cluster member add"), ("pki issue", "auth cert issue"),
+    ("pki", "auth ca init"), ("pause", "target override"), ("force", "circuit override"),
+    ("target pause --all", "target override"), ("target set web 5", "target override"),
+    ("target resume", "target release"), ("circuit force pay open", "circuit override"),
+    ("target frobnicate", "override"), ("target --all", "override"),
+    ("target override --replica 5", "--replicas"), ("rollout approve --reason x", "--note"),
+    ("status --pki x", "--pki-dir"), ("report -o htlm", "html"), ("report -o json", "--json"),
+    ("help autoscalng", "autoscaling"), ("help evl", "policy eval"),
+])
+def test_unknown_name_suggests_the_right_one(line, suggestion):
+    code, shown = run(*line.split())
+    assert code == 64 and re.search(rf"did you mean {suggestion}\?|^  {suggestion}  ", shown,
+                                    re.M), shown
+
+
+def test_emergency_stop_takes_no_replica_count():
+    code, shown = run("target", "override", "--all", "--replicas", "5", "--socket", "/no/such")
+    assert code == 64 and "--replicas needs the KEY" in shown, shown

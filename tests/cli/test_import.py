@@ -1,4 +1,4 @@
-"""regent import from files, and regent crds. tests/kubernetes has the tests with a cluster."""
+"""regent import from files, and regent cluster crds. tests/kubernetes has the tests with a cluster."""
 import copy
 import json
 import os
@@ -71,8 +71,8 @@ def recommendation(spec, replicas, **metrics):
 
 def test_chart_has_the_generated_crds():
     path = "deploy/helm/regent/files/crds.yaml"
-    current = regent("crds").stdout == (TOP / path).read_text()
-    assert current, f"run: regent crds > {path}"
+    current = regent("cluster", "crds").stdout == (TOP / path).read_text()
+    assert current, f"run: regent cluster crds > {path}"
 
 
 def test_hpa_with_every_metric_type():

@@ -1,4 +1,4 @@
-"""regent simulate: results, output formats, --fail-if and errors."""
+"""regent policy simulate: results, output formats, --fail-if and errors."""
 import json
 import os
 import re
@@ -34,7 +34,7 @@ open if input.metrics.error_rate > 0.5
 
 
 def simulate(folder, *words):
-    return subprocess.run([REGENT, "simulate", *words], capture_output=True,
+    return subprocess.run([REGENT, "policy", "simulate", *words], capture_output=True,
                           text=True, timeout=120, check=False, cwd=folder)
 
 
@@ -51,7 +51,7 @@ def make_folder(tmp_path):
 
 
 def results(folder, *words):
-    done = simulate(folder, "s.yaml", "grows", "-o", "json", *words)
+    done = simulate(folder, "s.yaml", "grows", "--json", *words)
     assert done.returncode == 0, done.stderr
     return {line["scenario"]: line["policies"]
             for line in map(json.loads, done.stdout.splitlines())}

@@ -52,7 +52,7 @@ class Node:
                                stdin=json.dumps({"service": name, "window": "2m", **spec}))
 
     def force(self, name, state):
-        self.fleet.regent_json("circuit", "force", f"eu/shop/circuit/{name}", state)
+        self.fleet.regent_json("circuit", "override", f"eu/shop/circuit/{name}", state)
         wait_until(lambda: self.agent.peek(name).get("reason") == f"forced {state}", 60,
                    "the agent has the override")
 

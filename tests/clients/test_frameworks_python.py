@@ -35,7 +35,7 @@ def service():
 
 
 def force(dev, state):
-    dev.regent_json("circuit", "force", KEY, state)
+    dev.regent_json("circuit", "override", KEY, state)
     wait_until(lambda: dev.agents["a"].peek("payments").get("reason") == f"forced {state}", 60,
                "the agent has the override")
 

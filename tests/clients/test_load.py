@@ -100,7 +100,7 @@ def test_restart_and_upgrade_of_the_agent_cost_no_call(dev, node, tmp_path):
     with Dependency() as service:
         client.call(name, url := service.url(200), count=8, concurrency=4)  # Loads the libraries.
         wait_until(lambda: longest_pause() < PAUSE_MAX_S, 120, "a run without a pause")
-        dev.regent_json("circuit", "force", f"eu/shop/circuit/{name}", "open")
+        dev.regent_json("circuit", "override", f"eu/shop/circuit/{name}", "open")
         wait_until(lambda: client.call(name, url) == ["open"], 60, "the new agent is obeyed")
 
 

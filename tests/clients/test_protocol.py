@@ -66,7 +66,7 @@ def test_watch_repeats_snapshots_and_follows_changes(dev, agent):
         assert first == json.loads(stream.readline())["circuits"]
         assert [status and status["admit"] for status in first.values()] == [None, 100, 100, 100]
         put_circuit(dev, "new")
-        dev.regent_json("circuit", "force", "eu/shop/circuit/new", "open")
+        dev.regent_json("circuit", "override", "eu/shop/circuit/new", "open")
         read_until(stream, "new", state="open", admit=0, probe=False, reason="forced open")
 
 
@@ -77,9 +77,9 @@ def test_snapshot_has_optional_fields_only_while_they_apply(dev, agent):
     with watch(agent, "rich,plain") as stream:
         read_until(stream, "rich", **optional)
         assert optional.keys().isdisjoint(read_until(stream, "plain"))
-        dev.regent_json("circuit", "force", "eu/shop/circuit/plain", "closed")
+        dev.regent_json("circuit", "override", "eu/shop/circuit/plain", "closed")
         read_until(stream, "plain", passive=True)
-        dev.regent_json("circuit", "force", "eu/shop/circuit/rich", "open")
+        dev.regent_json("circuit", "override", "eu/shop/circuit/rich", "open")
         assert "passive" not in read_until(stream, "rich", reason="forced open")
 
 
@@ -102,7 +102,7 @@ def test_thousand_watches_leave_room_for_requests(dev, agent):
         streams = [stack.enter_context(watch(agent, "many"))
                    for _ in range(min(1000, files // 16))]
         wait_until(lambda: agent.outcomes({"circuit": "many", "ok": True}), 60, "a request")
-        dev.regent_json("circuit", "force", "eu/shop/circuit/many", "open")
+        dev.regent_json("circuit", "override", "eu/shop/circuit/many", "open")
         for stream in streams:
             read_until(stream, "many", state="open")
     wait_until(lambda: agent.descriptors() < before + 10, 60, "the connections are closed")

@@ -247,7 +247,7 @@ def test_each_pod_has_only_its_own_key(installed):
             "member/1", "member/2", "member/3",
             "agent/default/kubernetes-1", "agent/default/kubernetes-2"]):
         pod = installed.pod(name)
-        assert identity in pod.output("regent", "pki", "show", "/secrets/pki")
+        assert identity in pod.output("regent", "auth", "cert", "show", "/secrets/pki")
         assert pod.output("find", "/secrets", "-name", "*.key") == "/secrets/pki/tls.key\n"
         assert any("projected" in v for v in pod.spec["volumes"]) == (name in AGENTS)
 
@@ -466,7 +466,7 @@ def test_hpa_follows_through_the_api_service(upgraded, plane):
     workload, key = plane.deployment("shop", "checkout", 1), "default/shop/deployment/checkout"
     plane.kubectl("-n", "regent", "exec", "-i", "regent-controller-1-0", "--",
                   "regent", "target", "put", key, "-", stdin="{min: 1, max: 9}")
-    upgraded.regent("target", "set", key, "3")
+    upgraded.regent("target", "override", key, "--replicas", "3")
     plane.create(parse(read("contrib/examples/kubernetes/hpa.yaml"))[0])
     upgraded.wait(lambda: plane.replicas(workload) == 3, "the HPA")
 
@@ -534,8 +534,8 @@ def test_api_server_outage_is_reported_and_changes_nothing(upgraded, plane):
 def test_guide_recovers_from_the_loss_of_two_volumes(upgraded, plane):
     """The survivor is down while the StatefulSets start the empty members."""
     survivor, *lost = map(upgraded.pod, MEMBERS)
-    upgraded.regent("role", "grant", "bob", "viewer")
-    upgraded.regent("role", "list")  # The survivor has applied the grant.
+    upgraded.regent("auth", "role", "grant", "bob", "viewer")
+    upgraded.regent("auth", "role", "list")  # The survivor has applied the grant.
     before = upgraded.resizes()
     with survivor.frozen():
         for pod in lost:
@@ -549,14 +549,14 @@ def test_guide_recovers_from_the_loss_of_two_volumes(upgraded, plane):
         "is resynchronizing") == 2, "the survivor's view")
     plane.run("sh", "-c", recover)
     upgraded.wait(lambda: plane.run("sh", "-c", check, check=False).returncode == 0, "recovery")
-    assert "bob" in upgraded.pod(MEMBERS[2]).output("regent", "role", "list")
+    assert "bob" in upgraded.pod(MEMBERS[2]).output("regent", "auth", "role", "list")
     assert upgraded.resizes() == before
     upgraded.scale_with_load(17)
 
 
 def test_uninstall_keeps_sizes_and_reinstall_keeps_data(upgraded, plane):
     before = upgraded.resizes(), upgraded.secret("regent-ca", "tls.key")
-    upgraded.regent("role", "grant", "ann", "viewer")
+    upgraded.regent("auth", "role", "grant", "ann", "viewer")
     plane.helm("uninstall", "regent", "-n", "regent")
     upgraded.wait(lambda: not any(pod.thread.is_alive()
                                   for pod in list(upgraded.runner.pods.values())), "no pods")
@@ -564,6 +564,6 @@ def test_uninstall_keeps_sizes_and_reinstall_keeps_data(upgraded, plane):
     assert plane.request("GET", "/apis/apiregistration.k8s.io/v1/apiservices/"
                          "v1beta1.external.metrics.k8s.io")[0] == 404
     upgraded.install("--set", "controller.config.scaling-interval=2s")
-    assert "ann" in upgraded.regent("role", "list")
+    assert "ann" in upgraded.regent("auth", "role", "list")
     assert (upgraded.resizes(), upgraded.secret("regent-ca", "tls.key")) == before
     upgraded.scale_with_load(20)

@@ -26,7 +26,7 @@ def rig(plane):
                            "groupPriorityMinimum": 1, "insecureSkipTLSVerify": True,
                            "service": {"namespace": namespace, "name": "missing"}}})
     paths = [plane.deployment(namespace, f"app-{i:03}", 1) for i in range(MANY)]
-    with running_fleet(0, "--scaling-interval", "1000") as fleet:
+    with running_fleet(0, "--scaling-interval", "1s") as fleet:
         agent = fleet.agent("scaler", "eu", *flags, hook=())
         yield types.SimpleNamespace(plane=plane, fleet=fleet, agent=agent, namespace=namespace,
                                     paths=paths, token_file=flags[-1])

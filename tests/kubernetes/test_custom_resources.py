@@ -41,7 +41,7 @@ class Cluster:
                                  str(LIMIT), hook=())
 
     def install_crds(self):
-        self.plane.kubectl("apply", "-f", "-", stdin=run_regent("crds").out)
+        self.plane.kubectl("apply", "-f", "-", stdin=run_regent("cluster", "crds").out)
         wait_until(lambda: all(self.plane.request("GET", f"/apis/{GROUP}/v1alpha1/{plural}")[0]
                                == 200 for plural in PLURALS), 60, "the CRDs are served")
 
@@ -84,7 +84,7 @@ class Cluster:
         wait_until(lambda: not self.row(key), 120, f"{key} is deleted")
 
     def audit(self, text):
-        return [record for record in self.fleet.any().regent_json("audit", "list")
+        return [record for record in self.fleet.any().regent_json("cluster", "audit", "list")
                 if text in json.dumps(record)]
 
     def health(self, reason):
@@ -148,7 +148,7 @@ def test_target_scales_and_keeps_last_good_spec(k8s, plane, namespace):
                         (("apply", "-f", "-"), f"targets: {{{key}: {spec}}}")]:
         result = k8s.fleet.regent(*args, stdin=stdin)
         assert result.code == REFUSED and f"ScalingTarget {namespace}/web" in result.err
-    assert k8s.fleet.regent("target", "set", key, "8", "--note", "sale").code == OK
+    assert k8s.fleet.regent("target", "override", key, "--replicas", "8", "--note", "sale").code == OK
     k8s.wait(path, "Override", "Paused", "sale", currentReplicas=8)
 
     assert "finalizers" not in plane.get(path)["metadata"]
@@ -184,7 +184,7 @@ def test_namespaces_have_separate_names_and_limits(k8s, plane, namespace):
     key = k8s.wait(theirs, state="closed")["key"]
     assert k8s.row(k8s.wait(target, "WorkloadNotFound")["key"])["spec"]["depends_on"] == [key]
     assert k8s.row(key)["qualified"], "the short name stays with the first namespace"
-    assert k8s.fleet.regent("circuit", "force", key, "open").code == OK
+    assert k8s.fleet.regent("circuit", "override", key, "open").code == OK
     plane.delete(paths[0])
     k8s.wait(theirs, "Override", "Paused", state="open")
     k8s.wait_event(other, "StateChanged")
@@ -253,7 +253,7 @@ def test_bundle_follows_config_map_and_restart_writes_nothing(k8s, plane, namesp
     k8s.fleet.regent_json("rollout", "start", str(version + 1), "--region", "k8s",
                           "--replay", "0", "--shadow", "1h", "--watch", "0", "--approve", "test")
     k8s.wait(path, "RollingOut", step="shadow", verdict="pending")
-    k8s.fleet.regent_json("rollout", "promote", "--region", "k8s", "--reason", "test")
+    k8s.fleet.regent_json("rollout", "promote", "--region", "k8s", "--note", "test")
     k8s.wait(path, version=version + 1, verdict="passed")
     plane.patch(files, {"data": {"a.rego": "package scaling\ndesired_replicas := 1"}})
     approve(k8s, plane, path, "-> 1 replicas")
@@ -274,7 +274,7 @@ def test_bundles_from_url_and_config_map_need_the_signature(k8s, plane, namespac
         assert run_regent("build", "-b", str(tmp_path / "source"), "-o",
                           str(tmp_path / "b.tar.gz"), *args).code == OK
         return (tmp_path / "b.tar.gz").read_bytes()
-    assert k8s.fleet.regent("signing-key", "add", "ci", f"{key}.pub", "--region", "k8s").code == OK
+    assert k8s.fleet.regent("auth", "signing-key", "add", "ci", f"{key}.pub", "--region", "k8s").code == OK
     source = {"namespace": namespace, "name": "policy"}
     files = plane.create({"apiVersion": "v1", "kind": "ConfigMap", "metadata": source,
                           "data": {"a.rego": POLICY % 2}})
@@ -334,7 +334,7 @@ def test_missing_crd_stops_scaling_and_prunes_only_seen_deletions(k8s, plane, na
     key, circuit_key = k8s.wait(path, desiredReplicas=3)["key"], k8s.wait(circuit)["key"]
     k8s.agent.stop()
     plane.kubectl("delete", "crd", f"scalingtargets.{GROUP}")
-    assert k8s.fleet.regent("target", "set", key, "9").code == OK
+    assert k8s.fleet.regent("target", "override", key, "--replicas", "9").code == OK
     k8s.agent.start()
     k8s.wait(k8s.circuit(namespace, "new"))
     plane.kubectl("delete", "crd", f"circuits.{GROUP}")

@@ -80,7 +80,7 @@ def shop(tmp_path, service, plane):
     with open(os.path.join(POLICIES, "tracking", "tracking.rego"),
               encoding="utf-8") as file:
         write(bundle, "tracking/tracking.rego", file.read())
-    with running_fleet(0, "--scaling-interval", "1000", *FAST_ELECTION) as fleet:
+    with running_fleet(0, "--scaling-interval", "1s", *FAST_ELECTION) as fleet:
         fleet.regent_json("bundle", "push", bundle, "--region", "eu")
         fleet.regent_json("circuit", "put", CIRCUIT, "-", stdin=json.dumps(CIRCUIT_SPEC))
         fleet.regent_json("target", "put", TARGET, "-", stdin=json.dumps(TARGET_SPEC))

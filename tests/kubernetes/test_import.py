@@ -26,7 +26,7 @@ spec:
 
 @pytest.fixture(scope="module", autouse=True)
 def crds(plane):
-    text = plane.run(REGENT, "crds").stdout + "---" + SCALED_OBJECT_CRD
+    text = plane.run(REGENT, "cluster", "crds").stdout + "---" + SCALED_OBJECT_CRD
     plane.kubectl("apply", "-f", "-", stdin=text)
     names = {crd["metadata"]["name"] for crd in yaml.safe_load_all(text)}
     wait_until(lambda: names <= set(plane.run("kubectl", "api-resources", "-o", "name",

@@ -35,7 +35,7 @@ class Keda:
         self.plane = plane
         self.redis_port, grpc, https = free_port(), f"127.0.0.1:{free_port()}", free_port()
         plane.kubectl("create", "-f", f"{folder}/crds", "-f", "-",
-                      stdin=plane.run(REGENT, "crds").stdout)
+                      stdin=plane.run(REGENT, "cluster", "crds").stdout)
         plane.kubectl("wait", "--for=condition=Established", "--timeout=2m", "crd", "--all")
         certs = pathlib.Path(plane.file("keda"))
         certs.mkdir()
@@ -91,7 +91,7 @@ def fleet(keda, plane):
     token, _ = plane.service_account(plane.namespace(), [
         rule for role in yaml.safe_load_all(chart) if role["kind"] == "ClusterRole" and
         re.search(":(agent|bundles)$", role["metadata"]["name"]) for rule in role["rules"]])
-    with running_fleet(1, *FAST_ELECTION, "--scaling-interval", "1000",
+    with running_fleet(1, *FAST_ELECTION, "--scaling-interval", "1s",
                        "--resource-agents", "default/kubernetes", validity="1d") as fleet:
         fleet.scaler = fleet.agent("kubernetes", "default", *plane.agent_flags(token),
                                    "--kubernetes-resources", hook=())

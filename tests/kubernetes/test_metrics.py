@@ -22,7 +22,7 @@ BACKLOG = {"name": "backlog", "external": {"metric": "backlog"}, "per_replica": 
 
 @pytest.fixture(scope="module")
 def fleet(plane):
-    with running_fleet(1, *FAST_ELECTION, "--scaling-interval", "1000") as fleet:
+    with running_fleet(1, *FAST_ELECTION, "--scaling-interval", "1s") as fleet:
         fleet.scaler = fleet.agent("kubernetes", "default", *plane.agent_flags(), hook=())
         yield fleet
 
@@ -92,7 +92,7 @@ def test_load_step_takes_one_write_and_does_not_overshoot(plane, fleet, web):
     web.wait("measured as 3.5")
     web.assert_stays(10)
     assert plane.get(web.path)["metadata"]["generation"] == 2
-    replay = fleet.regent("replay", "--exact", "--region", "default", "--since", "1h")
+    replay = fleet.regent("policy", "replay", "--exact", "--region", "default", "--since", "1h")
     assert replay.code == 0, replay
 
 

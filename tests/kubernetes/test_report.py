@@ -72,7 +72,7 @@ def test_cli_reaches_a_controller_with_only_a_kubeconfig(plane, namespace, fleet
     assert "several installations" in error("report")
     plane.request("DELETE", other)
 
-    assert regent("context", "set", "prod", "--server", address).code == OK
+    assert regent("auth", "context", "set", "prod", "--server", address).code == OK
     document, flags = ["x" * 100] * 5000, ("--context", "prod", "--region", "eu", "-t", "2m")
     assert regent("data", "put", "large", "-", *flags, stdin=json.dumps(document)).code == OK
     assert regent("data", "show", "large", *flags).out.count("x" * 100) == len(document)

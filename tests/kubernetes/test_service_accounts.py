@@ -31,7 +31,7 @@ def rig(plane):
     with running_fleet(1, *FAST_ELECTION, validity="1d") as fleet:
         for key in (f"eu/{space}/circuit/{name}" for space in spaces for name in ("pay", space)):
             fleet.regent_json("circuit", "put", key, "-", stdin="service: pay")
-            fleet.regent_json("circuit", "force", key, "open")
+            fleet.regent_json("circuit", "override", key, "open")
         agent = fleet.agent("n1", "eu", *flags, "--kubernetes-audience", "regent",
                             "--http-address", f"[::ffff:127.0.0.1]:{ports[0]}",
                             "--grpc-address", f"[::ffff:127.0.0.1]:{ports[1]}", hook=())

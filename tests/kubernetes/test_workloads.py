@@ -22,7 +22,7 @@ SCALE = {"apiGroups": ["apps"], "resources": ["deployments/scale"], "verbs": ["g
 
 @pytest.fixture(scope="module")
 def fleet(plane):
-    with running_fleet(1, *FAST_ELECTION, "--scaling-interval", "1000", validity="1d") as fleet:
+    with running_fleet(1, *FAST_ELECTION, "--scaling-interval", "1s", validity="1d") as fleet:
         fleet.agent("kubernetes", "default", *plane.agent_flags(), hook=())
         yield fleet
 
@@ -38,7 +38,7 @@ class Target:
         self.fleet.regent_json("target", "put", self.key, "-", stdin=json.dumps(self.spec))
 
     def set(self, size):
-        self.fleet.regent_json("target", "set", self.key, str(size))
+        self.fleet.regent_json("target", "override", self.key, "--replicas", str(size))
 
     def explain(self):
         return self.fleet.regent("explain", "target", self.key, "-v").out
@@ -125,14 +125,14 @@ def test_emergency_stop_leaves_manual_scaling_alone(plane, fleet, namespace, tar
     path = plane.deployment(namespace, "web", 3)
     web = target(settings={"progress_deadline": "1s"})
     web.wait_applied(3)
-    fleet.regent_json("target", "pause", "--namespace", namespace)
+    fleet.regent_json("target", "override", "--namespace", namespace)
     web.wait("emergency stop")
     resize(plane, path, 8)
     by_hand = generation(plane, path)
     web.put(min=5)
     web.wait("8 requested")
     fleet.wait_ticks("scale", 2)
-    fleet.regent_json("target", "resume", "--namespace", namespace)
+    fleet.regent_json("target", "release", "--namespace", namespace)
     web.wait_applied(8)
     assert generation(plane, path) == by_hand
 
@@ -229,7 +229,7 @@ def test_only_the_owners_zero_disables_scaling(plane, fleet, namespace, target):
     web.put(min=0)
     web.set(0)
     web.wait_applied(0)
-    fleet.regent_json("target", "resume", web.key)
+    fleet.regent_json("target", "release", web.key)
     web.put(min=2)
     web.wait_applied(2)
     resize(plane, path, 0)
@@ -249,7 +249,7 @@ def test_migration_from_hpa_keeps_the_live_size(plane, fleet, namespace, target)
     plane.delete(hpa)
     web.wait_applied(5)
     assert generation(plane, path) == 2
-    assert fleet.regent_json("replay", "--exact")["differing"] == 0
+    assert fleet.regent_json("policy", "replay", "--exact")["differing"] == 0
 
 
 def test_leaving_observe_mode_keeps_the_live_size(plane, namespace, target):

@@ -44,10 +44,10 @@ def alerts():
         alert(1, "no metrics", "us/media/deployment/transcoder", "02:12",
              "Too few metrics for transcoder to scale in",
              "41% of the agents report; 50% are required.",
-             "regent agent list"),
+             "regent cluster agent list"),
         alert(2, "override", "eu/shop/deployment/search", "01:22",
              "search is set to 12 until 04:30", "By oncall: “until the fix is out”.",
-             "regent target resume eu/shop/deployment/search")]
+             "regent target release eu/shop/deployment/search")]
 
 
 def annotations():
@@ -267,7 +267,7 @@ class FakeDashboardApi:
                     "actuates": [CHECKOUT], "problems": problems, "liveness": liveness}
         skewed = {"severity": "warning", "summary": "The clock of node-18 is wrong",
                   "cause": "It is 34 s behind.", "remedy": "Run NTP on its host.",
-                  "command": "regent agent list"}
+                  "command": "regent cluster agent list"}
         return {"count": 212, "with_problems": 1, "omitted": 210,
                 "versions": [["regent-agent 1.4.0", "eu", 212]],
                 "agents": [agent("node-18", skewed, last_seen_ms=2100, skew_s=-34),

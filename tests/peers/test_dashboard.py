@@ -544,7 +544,7 @@ def prometheus():
 
 def test_plotted_values_match_the_history(prometheus, make_fleet, chromium, traffic):
     """Plays an outage and a flapping circuit, and reads the charts under two leaders."""
-    fleet = make_fleet(3, "--scaling-interval", "1000",
+    fleet = make_fleet(3, "--scaling-interval", "1s",
                        "--prometheus-url", prometheus.url.rstrip("/"))
     fleet.regent_json("circuit", "put", PAYMENTS, "-",
                       stdin="{service: payments, error_percent: 40, mode: observe}")
@@ -558,7 +558,7 @@ def test_plotted_values_match_the_history(prometheus, make_fleet, chromium, traf
                 for ok, count in ((False, failed), (True, 4 - failed)) if count]
 
     def decisions():
-        out = fleet.regent("history", "circuit", PAYMENTS, "--json").out
+        out = fleet.regent("circuit", "history", PAYMENTS, "--json").out
         return sorted(map(json.loads, out.splitlines()), key=lambda d: d["tick"])
 
     def transitions():
@@ -591,7 +591,7 @@ def test_plotted_values_match_the_history(prometheus, make_fleet, chromium, traf
     chromium.wait_for_text("UTC+05:45", "header")
     wait_for_lane(chromium, "queue", "value", "42")
     chromium.navigate("/" + PAYMENTS)
-    for n, command in enumerate([("force", PAYMENTS, "open", "--for", "1h", "--note", "drill"),
+    for n, command in enumerate([("override", PAYMENTS, "open", "--for", "1h", "--note", "drill"),
                                  ("release", PAYMENTS)] * 2, 1):
         fleet.regent_json("circuit", *command)
         wait_until(lambda: len(transitions()) == n, 30, "the transition is recorded")
@@ -608,7 +608,7 @@ def test_plotted_values_match_the_history(prometheus, make_fleet, chromium, traf
     wait_until(lambda: any(t % 60 == 50 for t in recorded_points(fleet.any(), CHECKOUT, "queue")),
                200, "a tick that writes a checkpoint has the query's result")
     # A new leader repeats the ticks since the last decision, which would also fill the charts.
-    fleet.regent_json("target", "set", CHECKOUT, "4", "--for", "1h", "--note", "drill")
+    fleet.regent_json("target", "override", CHECKOUT, "--replicas", "4", "--for", "1h", "--note", "drill")
     fleet.wait_ticks("scale", 3)
 
     killed_s = time.time()
@@ -620,7 +620,7 @@ def test_plotted_values_match_the_history(prometheus, make_fleet, chromium, traf
 def test_real_incident_is_shown_and_explained(make_fleet, chromium, traffic, tmp_path):
     """Uses real controllers; a follower serves the dashboard."""
     seconds = 100 if PICTURE else 0
-    fleet = make_fleet(3, *FAST_ELECTION, "--scaling-interval", "1000", "--anonymous-data-api")
+    fleet = make_fleet(3, *FAST_ELECTION, "--scaling-interval", "1s", "--anonymous-data-api")
     bundle = make_bundle(str(tmp_path), data={"thresholds": {"latency_ms": 800}})
     leader = fleet.leader()
     other = next(c for c in fleet.controllers.values() if c is not leader)
@@ -639,7 +639,7 @@ def test_real_incident_is_shown_and_explained(make_fleet, chromium, traffic, tmp
     rows = [row("checkout", 9, 240), row("search", 7, 310), row("cart", 5, 90), paid]
     traffic(agents, rows)
     time.sleep(seconds * .5)
-    leader.regent_json("target", "set", "eu/shop/deployment/search", "5", "--for", "2h",
+    leader.regent_json("target", "override", "eu/shop/deployment/search", "--replicas", "5", "--for", "2h",
                        "--note", "until the fix is out")
     time.sleep(seconds * .15)
     make_bundle(str(tmp_path), data={"thresholds": {"latency_ms": 700}})
@@ -667,7 +667,7 @@ def test_real_incident_is_shown_and_explained(make_fleet, chromium, traffic, tmp
 
 
 def test_real_rollout_shows_the_same_evidence_as_the_cli(make_fleet, chromium, traffic, tmp_path):
-    fleet = make_fleet(1, "--scaling-interval", "1000", "--anonymous-data-api")
+    fleet = make_fleet(1, "--scaling-interval", "1s", "--anonymous-data-api")
 
     def push(replicas, *flags):
         write(str(tmp_path), "s.rego", f"package scaling\ndesired_replicas := {replicas}")

@@ -204,7 +204,7 @@ def test_allowed_request_gets_circuit_settings(envoy):
 
 
 def test_open_circuit_denies_until_released(envoy):
-    envoy.fleet.regent_json("circuit", "force", KEY, "open", "--for", "1h")
+    envoy.fleet.regent_json("circuit", "override", KEY, "open", "--for", "1h")
     wait_until(lambda: not envoy.agent.peek("payments")["allow"], 20, "the circuit is open")
     for port, path, denied in ((envoy.by_grpc, "/pay", 503),
                                (envoy.by_grpc, "/cart", 503),

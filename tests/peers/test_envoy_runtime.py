@@ -86,7 +86,7 @@ def wait_written_open(envoy):
 
 
 def test_open_circuit_does_not_outlive_agent(envoy):
-    envoy.fleet.regent_json("circuit", "force", KEY, "open", "--for", "1h")
+    envoy.fleet.regent_json("circuit", "override", KEY, "open", "--for", "1h")
     wait_until(lambda: envoy.status_counts() == {503: 20}, 30, "the circuit is open")
     wait_written_open(envoy)
     with open(envoy.written, encoding="utf-8") as file:

@@ -116,7 +116,7 @@ def test_http_hook_scales_and_reports_errors(dev):
                   "--observe-command", hook, server.url + "count", hook=())
         dev.regent_json("target", "put", KEY, "-", stdin=json.dumps(
             {"min": 1, "max": 9, "replicas": 3, "actuator": {"agent": "h1"}}))
-        dev.regent_json("target", "set", KEY, "5")
+        dev.regent_json("target", "override", KEY, "--replicas", "5")
         wait_until(lambda: any(json.loads(body)["desired"] == 5
                                for _, body in list(server.posted)), 30,
                    "the hook requests 5 replicas")
@@ -124,7 +124,7 @@ def test_http_hook_scales_and_reports_errors(dev):
             f'regent_target_observed_replicas{{target="{KEY}"}}') == 3, 30,
                    "3 replicas are observed")
         server.status, server.body = 500, b"quota exceeded"
-        dev.regent_json("target", "set", KEY, "6")
+        dev.regent_json("target", "override", KEY, "--replicas", "6")
         wait_until(lambda: "quota exceeded" in
                    dev.regent("explain", "target", KEY).out, 30,
                    "explain shows the hook's error")

@@ -48,9 +48,9 @@ def test_external_metric_follows_decision(dev, tmp_path):
     activate_policy(dev, str(tmp_path), 12, lambda: send(port, metrics_request()))
     assert desired() == 12
     assert desired(target="chekout").endswith(f"did you mean {KEY}?")
-    dev.regent_json("target", "set", KEY, "0")
+    dev.regent_json("target", "override", KEY, "--replicas", "0")
     assert desired() == 0
-    dev.regent_json("target", "resume", KEY)
+    dev.regent_json("target", "release", KEY)
     dev.regent_json("target", "put", KEY, "-", stdin="mode: observe\nmin: 0\nmax: 100\n")
     assert "is in mode observe" in desired()
 
@@ -60,7 +60,7 @@ def test_member_serves_current_value_or_error(make_fleet):
     fleet.regent_json("target", "put", KEY, "-", stdin="min: 0\nmax: 100\n")
     members = list(fleet.controllers.values())
     for size in (7, 8):
-        fleet.regent_json("target", "set", KEY, str(size))
+        fleet.regent_json("target", "override", KEY, "--replicas", str(size))
         for member in members:
             assert interpret(*send(member.http, metrics_request())) == size
     for member in members[1:]:
@@ -83,16 +83,16 @@ def test_front_proxy_authenticates_by_certificate(make_fleet, tmp_path):
     """The front proxy authenticates with its certificate. Headers alone prove nothing."""
     port, proxy_ca, front = free_port(), str(tmp_path / "ca"), \
         str(tmp_path / "front")
-    assert run_regent("pki", "init", proxy_ca).code == OK
-    assert run_regent("pki", "issue", proxy_ca, "operator/front", front).code == OK
+    assert run_regent("auth", "ca", "init", proxy_ca).code == OK
+    assert run_regent("auth", "cert", "issue", proxy_ca, "operator/front", front).code == OK
     fleet = make_fleet(
-        1, "--http-address", f"0.0.0.0:{port}", "--front-proxy",
+        1, "--http-address", f"0.0.0.0:{port}", "--front-proxy-ca-file",
         os.path.join(proxy_ca, "ca.pem"), "--front-proxy-name", "operator/front",
         validity="1d")
     ann = fleet.issue("operator/ann")
-    fleet.regent_json("role", "grant", "ann", "viewer", "--region", "eu")
+    fleet.regent_json("auth", "role", "grant", "ann", "viewer", "--region", "eu")
     fleet.regent_json("target", "put", KEY, "-", stdin="min: 0\nmax: 100\n")
-    fleet.regent_json("target", "set", KEY, "5")
+    fleet.regent_json("target", "override", KEY, "--replicas", "5")
     text = metrics_request("X-Remote-User: admin\r\nX-Remote-Group: "
                            "system:masters\r\n")
     assert interpret(*send(port, text, tls_as(front))) == 5

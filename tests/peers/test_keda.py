@@ -59,9 +59,9 @@ def test_metrics_api_follows_decision(dev, tmp_path):
     assert interpret(*get_metric(port, "/v1/keda/eu/*/*/checkout")) == 12
     assert interpret(*get_metric(port, "/v1/keda/us/shop/deployment/checkout")) == \
         "api returned 404"
-    dev.regent_json("target", "set", KEY, "0")
+    dev.regent_json("target", "override", KEY, "--replicas", "0")
     assert interpret(*get_metric(port)) == 0
-    dev.regent_json("target", "resume", KEY)
+    dev.regent_json("target", "release", KEY)
 
 
 def call(port, method, message, seconds=20):
@@ -85,7 +85,7 @@ def test_external_scaler_follows_decision(fleet, port):
         "000000000d" + metric + "1001"
     response, trailers = call(port, "GetMetrics", request)
     assert response == "" and "grpc-status: 14" in trailers  # No decision exists yet.
-    fleet.regent_json("target", "set", KEY, "12")
+    fleet.regent_json("target", "override", KEY, "--replicas", "12")
     response, trailers = call(port, "GetMetrics", request)
     assert response == "000000000d" + metric + "100c" and "grpc-status: 0" in trailers
     assert call(port, "IsActive", REFERENCE)[0] == "00000000020801"
@@ -94,7 +94,7 @@ def test_external_scaler_follows_decision(fleet, port):
 
 
 def test_stream_is_active_pushes_changes(fleet, port):
-    fleet.regent_json("target", "set", KEY, "0")
+    fleet.regent_json("target", "override", KEY, "--replicas", "0")
     message = struct.pack(">BI", 0, len(REFERENCE)) + REFERENCE
     with subprocess.Popen(
             ["curl", "-sN", "--http2-prior-knowledge", "-H",
@@ -105,7 +105,7 @@ def test_stream_is_active_pushes_changes(fleet, port):
         curl.stdin.write(message)
         curl.stdin.close()
         assert curl.stdout.read(7).hex() == "00000000020800"
-        fleet.regent_json("target", "set", KEY, "3")
+        fleet.regent_json("target", "override", KEY, "--replicas", "3")
         assert curl.stdout.read(7).hex() == "00000000020801"
         fleet.regent_json("target", "delete", KEY)
         assert curl.stdout.read() == b""  # The stream ends.
@@ -125,7 +125,7 @@ def test_real_scalers_follow_target(fleet, port):
     url = f"http://127.0.0.1:{fleet.any().http}{PATH}"
     request = {"valueLocation": TRIGGER["valueLocation"],
                "targetValue": TRIGGER["targetValue"]}
-    fleet.regent_json("target", "set", KEY, "12")
+    fleet.regent_json("target", "override", KEY, "--replicas", "12")
     twelve = {"metric": "s0-metric-api-desired", "value": "12", "active": True}
     assert run_scaler("metrics-api", url=url, **request) == [twelve]
     assert "404" in run_scaler("metrics-api", url=url + "x", **request)[0]["error"]
@@ -142,10 +142,10 @@ def test_real_scalers_authenticate_with_certificate(tmp_path):
     """The certificate comes from a secret with the key names of the manifest."""
     peer("keda")
     issuer, member_pki, keda_pki = (str(tmp_path / name) for name in ("ca", "1", "keda"))
-    assert run_regent("pki", "init", issuer).code == OK
-    assert run_regent("pki", "issue", issuer, "member/1", member_pki, "--host",
+    assert run_regent("auth", "ca", "init", issuer).code == OK
+    assert run_regent("auth", "cert", "issue", issuer, "member/1", member_pki, "--host",
                       "localhost").code == OK
-    assert run_regent("pki", "issue", issuer, "operator/keda", keda_pki).code == OK
+    assert run_regent("auth", "cert", "issue", issuer, "operator/keda", keda_pki).code == OK
     files = {"ca.crt": "ca.pem", "tls.crt": "cert.pem", "tls.key": "key.pem"}
     secret = {one["parameter"]: f"@{keda_pki}/{files[one['key']]}" for one in
               manifest("keda-authentication")["spec"]["secretTargetRef"]}
@@ -157,9 +157,9 @@ def test_real_scalers_authenticate_with_certificate(tmp_path):
     with running_fleet(0, "--pki-dir", member_pki, "--http-address", f"0.0.0.0:{by_http}",
                        "--grpc-address", f"0.0.0.0:{by_grpc}") as fleet:
         fleet.regent_json("target", "put", KEY, "-", stdin="min: 0\nmax: 100\n")
-        fleet.regent_json("target", "set", KEY, "12")
+        fleet.regent_json("target", "override", KEY, "--replicas", "12")
         for kind, metadata in request.items():
             assert "error" in run_scaler(kind, **metadata)[0]  # KEDA has no role yet.
-        fleet.regent_json("role", "grant", "keda", "viewer", "--region", "eu")
+        fleet.regent_json("auth", "role", "grant", "keda", "viewer", "--region", "eu")
         for kind, metadata in request.items():
             assert run_scaler(kind, **metadata)[0].get("value") == "12"

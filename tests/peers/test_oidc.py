@@ -34,7 +34,7 @@ def fleet(tmp_path_factory):
                            f"127.0.0.1:{port}", validity="1d") as instance:
             instance.url, instance.flags = url, flags
             instance.regent_json("target", "put", TARGET, "-", stdin="{min: 1, max: 9}")
-            instance.regent_json("role", "grant", "group:sre", "operator", "--region", "eu")
+            instance.regent_json("auth", "role", "grant", "group:sre", "operator", "--region", "eu")
             wait_until(lambda: "loaded OIDC keys" in instance.any().log_text(), 30, "keys")
             yield instance
     finally:
@@ -75,11 +75,11 @@ def test_token_from_sign_in_works_in_the_dashboard_and_the_cli(fleet, chromium, 
     chromium.wait("overview.annotations.some(n => n.user === 'oidc:ann@example.com')")
 
     shutil.copy(os.path.join(fleet.home, "authority", "ca.pem"), tmp_path)
-    result = run_regent("target", "resume", TARGET, "--pki-dir", tmp_path, "--server",
+    result = run_regent("target", "release", TARGET, "--pki-dir", tmp_path, "--server",
                         f"127.0.0.1:{fleet.any().admin_port}",
                         env={"REGENT_TOKEN": chromium.run(TOKEN)})
     assert result.code == OK, result
-    assert fleet.regent("audit", "list").out.count("oidc:ann@example.com") == 2
+    assert fleet.regent("cluster", "audit", "list").out.count("oidc:ann@example.com") == 2
     click(chromium, "[data-signout]")
     chromium.wait_for_text("Sign in", "#account")
     assert chromium.run(TOKEN) is None

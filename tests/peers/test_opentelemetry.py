@@ -77,7 +77,7 @@ def applications(agent, grpc_port):
 
 
 def test_sdk_metrics_scale_target(make_fleet, tmp_path):
-    fleet, port = make_fleet(0, "--scaling-interval", "1000"), free_port()
+    fleet, port = make_fleet(0, "--scaling-interval", "1s"), free_port()
     write(str(tmp_path), "scaling.rego", "package scaling\n\n"
           "import rego.v1\n\ndefault desired_replicas := 1\n\n"
           "desired_replicas := input.metrics.depth / 6\n")
@@ -157,7 +157,7 @@ def test_both_daemons_export_valid_otlp(make_fleet, tmp_path):
     sources = {"otlp": {"rules": [{"match": "regent_ticks", "target": "x",
                                    "signal": "requests"}]}}
     try:
-        fleet = make_fleet(0, *secret, "--otlp-interval", "1000",
+        fleet = make_fleet(0, *secret, "--otlp-interval", "1s",
                            "--otlp-url", collector.url + "v1/metrics")
         agent = fleet.agent("a1", "eu", *secret, "--config", write(
             str(tmp_path), "agent.yaml", example(collector.url) +

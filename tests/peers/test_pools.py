@@ -136,7 +136,7 @@ def repair_then_scale_in(fleet, site):
 
 @pytest.mark.parametrize("runner", ["command", "unit"])
 def test_one_agent_scales_pools_behind_both_proxies(make_fleet, tmp_path_factory, runner):
-    fleet = make_fleet(0, "--scaling-interval", "1000")
+    fleet = make_fleet(0, "--scaling-interval", "1s")
     units, port = tmp_path_factory.mktemp("units"), free_port()
     with contextlib.ExitStack() as stack:
         env = stack.enter_context(systemd(units)) if runner == "unit" else {}
@@ -173,15 +173,15 @@ def test_one_agent_scales_pools_behind_both_proxies(make_fleet, tmp_path_factory
 @pytest.mark.parametrize("proxy", ["haproxy", "nginx"])
 def test_pool_serves_throughout_the_uninstall_procedure(make_fleet, proxy):
     """Follows the steps of uninstall.md that need no packages."""
-    fleet, port = make_fleet(0, "--scaling-interval", "1000"), free_port()
+    fleet, port = make_fleet(0, "--scaling-interval", "1s"), free_port()
     with Site(proxy, "command", port) as site:
         agent = fleet.agent("node-1", "eu", "--http-address", f"127.0.0.1:{port}", "--pools",
                             json.dumps([site.pool]), "--observe-interval", "1s", hook=())
         scale(fleet, site, 2)
         site.wait_serving(0, 1)
         agent.wait_log("replicas=2")
-        fleet.regent_json("target", "pause", "--all")
-        fleet.regent_json("circuit", "force", "--all", "closed")
+        fleet.regent_json("target", "override", "--all")
+        fleet.regent_json("circuit", "override", "--all", "closed")
         scale(fleet, site, 1)
         wait_until(lambda: "emergency stop" in fleet.regent_json(
             "target", "show", site.key)["reason"], 30, "a decision under the stop")
@@ -207,7 +207,7 @@ def test_pool_serves_throughout_the_uninstall_procedure(make_fleet, proxy):
 
 
 def test_pool_of_a_shared_agent_needs_its_namespace(make_fleet):
-    fleet = make_fleet(0, "--scaling-interval", "1000")
+    fleet = make_fleet(0, "--scaling-interval", "1s")
     with Site("haproxy", "command", free_port()) as site:
         agent = fleet.agent("shared", "eu", "--pools", json.dumps([site.pool]),
                             "--scale-namespaces", "*", hook=())
@@ -219,10 +219,10 @@ def test_pool_of_a_shared_agent_needs_its_namespace(make_fleet):
 
 
 def test_pool_without_controllers_restarts_replicas_and_stops_none(make_fleet):
-    fleet = make_fleet(0, "--scaling-interval", "1000")
+    fleet = make_fleet(0, "--scaling-interval", "1s")
     with Site("haproxy", "command", free_port()) as site:
         agent = fleet.agent("node-1", "eu", "--pools", json.dumps([site.pool]),
-                            "--observe-interval", "500", hook=())
+                            "--observe-interval", "500ms", hook=())
         try:
             scale(fleet, site, 2)
             site.wait_serving(0, 1)

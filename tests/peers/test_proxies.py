@@ -40,7 +40,7 @@ class GuardedProxy(Proxy):
                    "the agent has the settings")
 
     def force(self, state):
-        self.fleet.regent_json("circuit", "force", self.key, state)
+        self.fleet.regent_json("circuit", "override", self.key, state)
         wait_until(lambda: self.state().get("reason") == f"forced {state}", 60, state)
         self.expect("", *((503, 0) if state == "open" else (200, 1)))
 

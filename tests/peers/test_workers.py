@@ -88,7 +88,7 @@ def test_rq_goes_from_zero_to_zero_with_what_init_proposes(make_fleet):
         broker.enqueue(["long"])
         wait_jobs(fleet.home, "started", "long")
 
-        fleet.regent_json("target", "set", key, "0", "--for", "1h", "--note", "test")
+        fleet.regent_json("target", "override", key, "--replicas", "0", "--for", "1h", "--note", "test")
         log, = pathlib.Path(agent.folder).glob("pools/*/1.log")
         wait_until(lambda: "warm shut down" in log.read_text().lower(), 90, log.read_text)
         wait_until(lambda: re.search(r"workload: 1 worker is finishing its job; .* 5\d min",
@@ -96,7 +96,7 @@ def test_rq_goes_from_zero_to_zero_with_what_init_proposes(make_fleet):
         assert "finishing" not in fleet.regent("status").out
         agent.stop()
         agent.start()
-        fleet.regent_json("target", "resume", key)
+        fleet.regent_json("target", "release", key)
         broker.enqueue(["short"])
         wait_jobs(fleet.home, "finished", "short")
 
@@ -120,7 +120,7 @@ def test_killed_worker_is_a_problem_in_status(make_fleet, tmp_path):
         fleet.regent_json("target", "put", key, "-", stdin=json.dumps(
             {"min": 1, "max": 1, "actuator": {"agent": "node-1"}}))
         wait_jobs(tmp_path, "started", "endless")
-        fleet.regent_json("target", "set", key, "0", "--for", "1h", "--note", "test")
+        fleet.regent_json("target", "override", key, "--replicas", "0", "--for", "1h", "--note", "test")
         wait_until(lambda: re.search(r"worker 1 .*killed.*stop_timeout", json.dumps(
             fleet.any().status())), 120, fleet.any().status)
         wait_until(lambda: not marked_processes(fleet.home), 60, "the job's process is killed too")

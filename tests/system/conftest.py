@@ -62,7 +62,7 @@ def dev():
 @pytest.fixture(scope="module")
 def secure():
     """Starts one controller with certificates for the whole module."""
-    with running_fleet(1, *fleet_module.FAST_ELECTION, "--scaling-interval", "1000",
+    with running_fleet(1, *fleet_module.FAST_ELECTION, "--scaling-interval", "1s",
                        validity="1d") as fleet:
         yield fleet
 

@@ -77,7 +77,7 @@ def scaled_count(count):
 
 
 # An election timeout that keeps tests short and still tolerates a busy machine.
-FAST_ELECTION = ("--election-timeout", str(int(400 * SLOW)))
+FAST_ELECTION = ("--election-timeout", f"{400 * SLOW:.0f}ms")
 
 
 def wait_until(condition, seconds, description):
@@ -184,7 +184,7 @@ class CommandResult:
 
 CREATING_COMMANDS = {("bundle", "push"), ("bundle", "source"), ("target", "put"),
                      ("circuit", "put"), ("data", "put"), ("data", "source"),
-                     ("signing-key", "add"), ("apply", "-f")}
+                     ("auth", "signing-key"), ("apply", "-f")}
 
 
 def run_regent(*args, env=None, stdin=None, seconds=60):
@@ -193,7 +193,7 @@ def run_regent(*args, env=None, stdin=None, seconds=60):
     Commands that create objects get --create-region, because tests share a cluster and each
     uses its own region.
     """
-    creates = args[:2] in CREATING_COMMANDS and "list" not in args[:3]
+    creates = args[:2] in CREATING_COMMANDS and {"list", "delete"}.isdisjoint(args[2:3])
     extra_args = ["--create-region"] if creates else []
     completed = subprocess.run(
         [program("regent"), *args, *extra_args], capture_output=True, timeout=seconds,
@@ -383,7 +383,7 @@ class Controller(Process):
                 "--admin-socket", self.socket,
                 "--agent-address", self.agent_address,
                 "--http-address", f"127.0.0.1:{self.http}",
-                "--db-max-size", "64", *self.options]
+                "--db-max-size", "64MiB", *self.options]
 
     def join(self, controllers):
         self.argv = [program("regentd"), "--id", str(self.id),
@@ -471,7 +471,7 @@ class Agent(Process):
             "--controllers", ",".join(endpoints),
             "--http-address", f"127.0.0.1:{self.http}",
             *([] if hook == () else self.hook_args(hook)),
-            "--observe-interval", "500", *options]
+            "--observe-interval", "500ms", *options]
 
     def hook_args(self, hook):
         return ["--scale-command", *(hook or
@@ -551,8 +551,8 @@ class Fleet:
         issuer = os.path.join(self.home, authority)
         folder = f"{issuer}-{name.replace('/', '-')}"
         if not os.path.exists(issuer):
-            assert run_regent("pki", "init", issuer).code == OK
-        result = run_regent("pki", "issue", issuer, name, folder, "--valid",
+            assert run_regent("auth", "ca", "init", issuer).code == OK
+        result = run_regent("auth", "cert", "issue", issuer, name, folder, "--valid",
                             validity, *(("--host", host) if host else ()))
         # A short-lived certificate can expire before the command has described it.
         assert result.code == OK or ", expired " in result.out + result.err, result

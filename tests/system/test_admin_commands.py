@@ -170,8 +170,8 @@ def test_large_difference_prompts_before_activation(dev, tmp_path):
     assert active(dev, "a11")["version"] == 1
     assert run_in_terminal(dev, b"y\n", *args)[0] == OK
     assert active(dev, "a11")["version"] == 2
-    result = push(dev, write_policy(tmp_path, 8), "a11", "--max-change-percent", "1")
-    assert result.code == OK, "a push without a terminal must not prompt"
+    result = push(dev, write_policy(tmp_path, 4), "a11")
+    assert result.code == OK and "Dry run" in result.err, "a push without a terminal must not prompt"
     assert dev.regent("bundle", "rollback", "--region", "a11").code == OK
 
 
@@ -208,26 +208,26 @@ def test_bundles_and_regions_can_be_deleted(dev, tmp_path):
                       "--version", "1").code == OK
     assert [v["version"] for v in
             dev.regent_json("bundle", "list", "--region", "gone")] == [2]
-    result = dev.regent("region", "delete", "gone")
+    result = dev.regent("cluster", "region", "delete", "gone")
     assert result.code == REFUSED and "bundle delete" in result.err, result
     assert dev.regent("bundle", "delete", "--region", "gone").code == OK
     assert "gone" not in dev.regent("status").out
-    assert "gone" in dev.regent("region", "list").out
-    assert dev.regent("region", "delete", "gone").code == OK
-    assert "gone" not in dev.regent("region", "list").out
-    result = dev.regent("region", "delete", "gone")
+    assert "gone" in dev.regent("cluster", "region", "list").out
+    assert dev.regent("cluster", "region", "delete", "gone").code == OK
+    assert "gone" not in dev.regent("cluster", "region", "list").out
+    result = dev.regent("cluster", "region", "delete", "gone")
     assert result.code == NOTFOUND and "region list" in result.err, result
-    result = dev.regent("agent", "delete", "nobody")
+    result = dev.regent("cluster", "agent", "delete", "nobody")
     assert result.code == NOTFOUND and "agent list" in result.err, result
 
 
 def test_stopped_agent_can_be_deleted(make_fleet):
     fleet = make_fleet(0)
     agent = fleet.agent("n1", "eu")
-    wait_until(lambda: fleet.regent_json("agent", "list"), 20, "the agent is registered")
+    wait_until(lambda: fleet.regent_json("cluster", "agent", "list"), 20, "the agent is registered")
     agent.stop()
-    assert fleet.regent("agent", "delete", "n1").code == OK
-    assert fleet.regent_json("agent", "list") == []
+    assert fleet.regent("cluster", "agent", "delete", "n1").code == OK
+    assert fleet.regent_json("cluster", "agent", "list") == []
 
 
 def test_archive_is_pushed_like_directory(dev, tmp_path):
@@ -267,19 +267,19 @@ def test_list_is_paginated_and_watch_starts_at_revision(make_fleet):
     assert len(fleet.regent_json("target", "list", "--limit", "1100")) == 1100
     result = fleet.regent("target", "list", "--stale")
     assert result.err.count("stale data from") == 1, result.err
-    assert "newest 100" in fleet.regent("audit", "list").err
+    assert "newest 100" in fleet.regent("cluster", "audit", "list").err
     key, revision = rows[7]["key"], rows[7]["revision"]
-    result = fleet.regent("target", "set", key, "2", "--if-revision",
+    result = fleet.regent("target", "override", key, "--replicas", "2", "--if-revision",
                           str(revision - 1))
     assert result.code == REFUSED, result
     assert f"is at revision {revision}, not" in result.err, result
     since = fleet.regent("status", "--json").json()["revision"]
-    assert fleet.regent("target", "set", key, "2", "--if-revision",
+    assert fleet.regent("target", "override", key, "--replicas", "2", "--if-revision",
                         str(revision)).code == OK
-    watch = fleet.regent("watch", "--since", str(since), "--once", "--json")
+    watch = fleet.regent("cluster", "watch", "--after", str(since), "--once", "--json")
     assert [(row["key"], row["value"]["desired"]) for row in watch.lines()] \
         == [(key, 2)], watch
-    watch = fleet.regent("watch", "--since", "0", "--once")
+    watch = fleet.regent("cluster", "watch", "--after", "0", "--once")
     assert len(watch.out.splitlines()) == count, watch.err
 
 
@@ -334,9 +334,9 @@ def test_audit_log_lists_changed_fields(dev):
                        ("{min: 1, max: 4711}", "black friday")):
         assert dev.regent("target", "put", key, "-", "--note", note,
                           stdin=spec).code == OK
-    [row] = dev.regent_json("audit", "list", "--limit", "1")
+    [row] = dev.regent_json("cluster", "audit", "list", "--limit", "1")
     assert row["changes"] == [{"field": "max", "before": 6, "after": 4711}]
-    output = dev.regent("audit", "list", "--limit", "1").out
+    output = dev.regent("cluster", "audit", "list", "--limit", "1").out
     assert "max: 6 -> 4711" in output and "black friday" in output
 
 
@@ -412,12 +412,12 @@ def test_missing_spec_file_is_named_in_error(dev, tmp_path):
 def test_circuit_force_and_release(dev):
     key = "b8/shop/circuit/payments"
     dev.regent_json("circuit", "put", key, "-", stdin="service: payments\n")
-    result = dev.regent("circuit", "force", key, "open", "--note", "incident")
+    result = dev.regent("circuit", "override", key, "open", "--note", "incident")
     assert result.code == OK, result
     output = dev.regent_json("circuit", "show", key)
     assert output["mode"] == "forced_open"
     assert output["override"]["note"] == "incident"
-    assert dev.regent("circuit", "force", key, "closed").code == OK
+    assert dev.regent("circuit", "override", key, "closed").code == OK
     assert dev.regent_json("circuit", "show", key)["mode"] == "forced_closed"
     assert dev.regent("circuit", "release", key).code == OK
     output = dev.regent_json("circuit", "show", key)
@@ -430,14 +430,14 @@ def test_terminal_escapes_in_notes_are_not_printed(dev):
     key = "b13/shop/circuit/payments"
     dev.regent_json("circuit", "put", key, "-", stdin="service: payments\n")
     note = "red \x1b[31m, \x9b2J, bell \a\nand another line"
-    assert dev.regent("circuit", "force", key, "open",
+    assert dev.regent("circuit", "override", key, "open",
                       "--note", note).code == OK
-    for args in (["audit", "list"], ["circuit", "show", key], ["status"],
+    for args in (["cluster", "audit", "list"], ["circuit", "show", key], ["status"],
                  ["explain", "circuit", key]):
         result = dev.regent(*args)
         assert "red " in result.out, result
         assert not set(result.out) & set("\x1b\x9b\a"), result
-    rows = dev.regent("audit", "list").out.splitlines()
+    rows = dev.regent("cluster", "audit", "list").out.splitlines()
     assert not any(row.startswith("and another") for row in rows), rows
 
 
@@ -454,7 +454,7 @@ def test_status_shows_health_and_next_steps(make_fleet, tmp_path):
     fleet.regent_json("circuit", "put", key, "-", stdin="service: pay\n")
     fleet.regent_json("bundle", "push", make_bundle(str(tmp_path)), "--region", "eu",
                       "--note", "the first")
-    fleet.regent_json("circuit", "force", key, "open", "--note", "incident 42")
+    fleet.regent_json("circuit", "override", key, "open", "--note", "incident 42")
     assert f"= {key} forced_open" in output() and f"    regent circuit release {key}\n" in output()
     wait_until(lambda: output().startswith("Healthy since 20"), 30, output)
     assert "the first" in output()
@@ -477,13 +477,13 @@ def test_unique_key_suffix_is_accepted(dev):
     key = "b16/shop/circuit/alone"
     dev.regent_json("circuit", "put", key, "-", stdin="service: alone\n")
     hour = (time.gmtime().tm_hour + 6) % 24
-    assert dev.regent_json("circuit", "force", "alone", "open", "--until",
+    assert dev.regent_json("circuit", "override", "alone", "open", "--until",
                            f"{hour:02}:00")["key"] == key
     override = dev.regent_json("circuit", "show", "circuit/alone")["override"]
     assert abs(override["until"] // 10 ** 9 % 86400 - hour * 3600) < 60 * SLOW
-    for args in ("plot", "circuit"), ("decisions", "--target"):
+    for args in ("circuit", "plot"), ("decisions", "--target"):
         wait_until(lambda args=args: key in dev.regent(*args, "alone").out, 30, args)
-    result = dev.regent("circuit", "force", "alone", "ajar")
+    result = dev.regent("circuit", "override", "alone", "ajar")
     assert result.code == REFUSED and "Did you mean" not in result.err, result
     for arg in "explain circuit", "circuit release":
         result = dev.regent(*arg.split(), "alone")
@@ -496,7 +496,7 @@ def test_ambiguous_key_suffix_is_rejected_with_candidates(dev):
     for region in ("b14", "b15"):
         dev.regent_json("circuit", "put", f"{region}/shop/circuit/hurry", "-",
                         stdin="service: hurry\n")
-    for args in (("force", "hurry", "open"), ("show", "circuit/hurry")):
+    for args in (("override", "hurry", "open"), ("show", "circuit/hurry")):
         result = dev.regent("circuit", *args)
         assert result.code == REFUSED, result
         assert "Did you mean b14/shop/circuit/hurry?" in result.err, result
@@ -511,12 +511,12 @@ def test_ambiguous_key_suffix_is_rejected_with_candidates(dev):
 def test_force_with_unknown_state_is_rejected(dev):
     key = "b9/shop/circuit/payments"
     dev.regent_json("circuit", "put", key, "-", stdin="service: payments\n")
-    result = dev.regent("circuit", "force", key, "ajar")
+    result = dev.regent("circuit", "override", key, "ajar")
     assert result.code == REFUSED, result
     # A tick may have updated the row, so compare only the mode and the state.
     output = dev.regent_json("circuit", "show", key)
     assert output["mode"] == "auto" and output["state"] == "closed"
-    result = dev.regent("circuit", "force", "b9/shop/circuit/other", "open")
+    result = dev.regent("circuit", "override", "b9/shop/circuit/other", "open")
     assert result.code == NOTFOUND, result
 
 
@@ -563,7 +563,7 @@ def test_explain_works_before_first_decision(dev):
 
 def test_json_output_is_one_document(dev):
     for args in (["status"], ["cluster", "status"], ["bundle", "list"],
-                 ["target", "list"], ["circuit", "list"], ["agent", "list"]):
+                 ["target", "list"], ["circuit", "list"], ["cluster", "agent", "list"]):
         json.loads(dev.regent(*args, "--json").out)
 
 
@@ -579,7 +579,7 @@ def test_watch_exits_when_stdout_is_closed(dev):
     reader, writer = os.pipe()
     os.close(reader)
     completed = subprocess.run(
-        [program("regent"), "watch", "--since", "0", "--socket",
+        [program("regent"), "cluster", "watch", "--after", "0", "--socket",
          dev.any().socket], stdout=writer, stderr=subprocess.PIPE,
         restore_signals=False, timeout=60, check=False)
     os.close(writer)
@@ -660,8 +660,8 @@ def relay(listener, path, before_write):
 
 
 @pytest.mark.parametrize("args, stdin, code, expected_max", [
-    (["pause"], None, OK, 3), (["put", "-"], "{min: 1, max: 9}", REFUSED, 9)],
-    ids=["pause", "put"])
+    (["override"], None, OK, 3), (["put", "-"], "{min: 1, max: 9}", REFUSED, 9)],
+    ids=["override", "put"])
 def test_apply_does_not_overwrite_concurrent_put(
         dev, tmp_path, args, stdin, code, expected_max):
     """A concurrent pause changes the row but not its spec, so it causes no conflict."""

@@ -18,7 +18,7 @@ OPEN = "open := input.metrics.error_rate >= 0.1"
 
 @pytest.fixture(scope="module")
 def fleet():
-    with running_fleet(0, *FAST_ELECTION, "--scaling-interval", "1000") as fleet:
+    with running_fleet(0, *FAST_ELECTION, "--scaling-interval", "1s") as fleet:
         fleet.any().approves_holds = False
         yield fleet
 
@@ -102,7 +102,7 @@ def test_every_path_holds_harmful_changes_and_no_others(fleet, tmp_path, name):
         assert result.code == OK, result
         assert path.send(CALLS, "--approve", "back to the start").code == OK
     record = run(fleet, "data", "history", "calls", "--region", name, "--json") \
-        if name == "document" else run(fleet, "audit", "list", "--limit", "1", "--json")
+        if name == "document" else run(fleet, "cluster", "audit", "list", "--limit", "1", "--json")
     assert "back to the start" in record.out, record
 
 
@@ -226,7 +226,7 @@ settings := {{"timeout": sprintf("%dms", [{timeout} + count(input.labels.n)]), "
         delete = ("bundle", "delete", "--region", "own")
         assert_held(run(fleet, *delete), *keys)
         assert run(fleet, *delete, "--approve", "intended").code == OK
-        assert "approved: intended" in run(fleet, "audit", "list", "--limit", "1", "--json").out
+        assert "approved: intended" in run(fleet, "cluster", "audit", "list", "--limit", "1", "--json").out
     finally:
         assert run(fleet, "bundle", "delete", "--region", "*").code == OK
 

@@ -31,8 +31,8 @@ def test_event_loop_touches_no_file(make_fleet, collector, tmp_path):
     tokens = private_file(home, "tokens", "viewer 0123456789abcdef\n")
     agent = fleet.agents["n1"] = Agent(fleet.home, "n1", "eu", fleet.endpoints(), (
         "--pki-dir", fleet.issue("agent/eu/n1"), "--http-tokens", tokens,
-        "--scale-directory", str(home / "sizes"), "--envoy-runtime-file", str(home / "layer"),
-        "--otlp-url", collector.url, "--otlp-interval", "1000",
+        "--scale-dir", str(home / "sizes"), "--envoy-runtime-file", str(home / "layer"),
+        "--otlp-url", collector.url, "--otlp-interval", "1s",
         "--otlp-headers", private_file(home, "headers", "Key: secret\n")))
     # Without -f, only the main thread is traced. With -D, it stays the child of this process.
     agent.argv[:0] = ["strace", "-D", "-o", str(trace), "-e", "trace=%file,fsync,fdatasync"]
@@ -44,10 +44,10 @@ def test_event_loop_touches_no_file(make_fleet, collector, tmp_path):
     private_file(home, "tokens", "caller 0123456789abcdef0\n")
     fleet.regent_json("bundle", "push", make_bundle(str(tmp_path / "bundle")), "--region", "eu")
     fleet.regent_json("circuit", "put", PAY, "-", stdin="service: pay\n")
-    fleet.regent_json("circuit", "force", PAY, "open")
+    fleet.regent_json("circuit", "override", PAY, "open")
     fleet.regent_json("target", "put", WEB, "-",
                       stdin=json.dumps({"min": 1, "max": 9, "actuator": {"agent": "n1"}}))
-    fleet.regent_json("target", "set", WEB, "4")
+    fleet.regent_json("target", "override", WEB, "--replicas", "4")
     for pattern in ("n1/state-eu", "n1/trust.json", "n1/done-*", "n1/bundle-*",
                     f"sizes/{WEB}.json"):
         wait_until(lambda p=pattern: list(home.glob(p)), 60, f"{pattern} is written")

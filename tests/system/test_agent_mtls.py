@@ -14,7 +14,7 @@ PAY, WEB = "eu/shop/circuit/payments", "eu/shop/deployment/web"
 
 @pytest.fixture(scope="module")
 def fleet():
-    with running_fleet(3, *FAST_ELECTION, "--scaling-interval", "1000", validity="1d") as instance:
+    with running_fleet(3, *FAST_ELECTION, "--scaling-interval", "1s", validity="1d") as instance:
         yield instance
 
 
@@ -35,7 +35,7 @@ def sizes(agent):
 
 
 def registered_agents(fleet):
-    return {row["agent"] for row in fleet.regent_json("agent", "list")}
+    return {row["agent"] for row in fleet.regent_json("cluster", "agent", "list")}
 
 
 # -- Valid certificates -------------------------------------------------------
@@ -154,5 +154,5 @@ def test_certificates_rotate_without_interruption(make_fleet):
                    f"{process.name} reloads its certificate")
     time.sleep(max(0, started + seconds + 3 - time.monotonic()))
     wait_in_sync(agent)
-    assert fleet.regent("target", "set", WEB, "4", "--note", "x").code == OK
+    assert fleet.regent("target", "override", WEB, "--replicas", "4", "--note", "x").code == OK
     wait_until(lambda: sizes(agent)[-1] == 4, 30, "the hook runs again")

@@ -137,7 +137,7 @@ def running_teams(folder, *controller_options, agent_options=()):
 
     write_tokens(tokens := f"{folder}/tokens", TOKENS.values())
     ports = {name: (free_port(), free_port()) for name in ("controller", "agent")}
-    with running_fleet(1, *FAST_ELECTION, "--scaling-interval", "1000", *controller_options,
+    with running_fleet(1, *FAST_ELECTION, "--scaling-interval", "1s", *controller_options,
                        *listen(ports["controller"]), validity="1d") as fleet, \
             wire.Admin(fleet.any().socket, seconds=60 * SLOW) as fleet.root:
         fleet.ports, fleet.tokens = ports, tokens

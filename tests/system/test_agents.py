@@ -10,7 +10,7 @@ import wire
 from conftest import running_fleet
 from fleet import NOLEADER, OK, FAST_ELECTION, SLOW, make_bundle, wait_until
 
-FAST_OPTIONS = (*FAST_ELECTION, "--scaling-interval", "1000")
+FAST_OPTIONS = (*FAST_ELECTION, "--scaling-interval", "1s")
 
 
 @pytest.fixture(scope="module")
@@ -30,7 +30,7 @@ def put_circuit(fleet, region, name="pay", spec="service: pay\n"):
 
 
 def force(fleet, region, state, name="pay"):
-    return fleet.regent_json("circuit", "force", circuit_key(region, name), state)
+    return fleet.regent_json("circuit", "override", circuit_key(region, name), state)
 
 
 def wait_in_sync(agent):
@@ -129,7 +129,7 @@ def test_hook_runs_once_per_size_across_restarts(fleet):
 def test_replicas_are_observed_right_after_hook(fleet):
     """The observe interval is too long to explain the observation."""
     key = "a42/shop/deployment/web"
-    agent = fleet.agent("a42-1", "a42", "--observe-interval", "600000")
+    agent = fleet.agent("a42-1", "a42", "--observe-interval", "10m")
     wait_in_sync(agent)
     put_target(fleet, key, min=1, max=9, replicas=3,
                actuator={"agent": "a42-1"})
@@ -149,7 +149,7 @@ def test_duplicate_agent_id_runs_hook_only_once(fleet):
                    30, f"{agent.name} logs the duplicate ID")
     wait_until(lambda: any(
         row["agent"] == "a41-1" and row["liveness"].get("duplicate_id")
-        for row in fleet.leader().regent_json("agent", "list")), 30,
+        for row in fleet.leader().regent_json("cluster", "agent", "list")), 30,
                "agent list shows the duplicate ID")
     fleet.leader().wait_metric('regent_agent_duplicate_id{region="a41",agent="a41-1"}', bool)
     put_target(fleet, key, min=4, max=9, replicas=4, actuator={"agent": "a41-1"})
@@ -184,13 +184,13 @@ def test_agent_list_shows_region_and_revision(fleet):
     revision = force(fleet, "a6", "open")["revision"]
 
     def row():
-        rows = fleet.regent_json("agent", "list")
+        rows = fleet.regent_json("cluster", "agent", "list")
         return next((r for r in rows if r["agent"] == "a6-1"), None)
     assert wait_until(row, 30, "the agent is listed")["region"] == "a6"
     # An agent acknowledges only to the controller that it subscribes to.
     wait_until(lambda: any(row.get("liveness", {}).get("revision", 0) >= revision
                            for c in fleet.controllers.values()
-                           for row in c.regent_json("agent", "list")
+                           for row in c.regent_json("cluster", "agent", "list")
                            if row["agent"] == "a6-1"), 30,
                "the agent acknowledges the revision")
 
@@ -227,7 +227,7 @@ class CircuitForcer:
 
 def test_revision_gap_triggers_catch_up(fleet):
     forcer = CircuitForcer(fleet, "g1", 10)
-    agent = fleet.agent("g1-1", "g1", "--controller-timeout", "60000", proxied="/feed")
+    agent = fleet.agent("g1-1", "g1", "--controller-timeout", "1m", proxied="/feed")
     wait_in_sync(agent)
     feeds = agent.proxies.values()
     for _ in range(40):
@@ -326,7 +326,7 @@ def steer_to(fleet, agent, c):
 def test_agent_fails_over_from_partitioned_controller(make_fleet, role, partition):
     fleet = make_fleet(3, *FAST_OPTIONS, proxied=True)
     put_circuit(fleet, "p1")
-    agent = fleet.agent("p1-1", "p1", "--controller-timeout", str(int(1500 * SLOW)),
+    agent = fleet.agent("p1-1", "p1", "--controller-timeout", f"{1500 * SLOW:.0f}ms",
                         proxied=True)
     isolated = fleet.leader() if role == "leader" else fleet.followers()[0]
     steer_to(fleet, agent, isolated)
@@ -336,10 +336,10 @@ def test_agent_fails_over_from_partitioned_controller(make_fleet, role, partitio
                agent.feed().get("fresh"), 60, "the agent fails over")
     new = wait_until(lambda: next((c for c in others if c.status().get("role")
                                    == "leader"), None), 30, "the majority elects a leader")
-    new.regent_json("circuit", "force", circuit_key("p1"), "open")
+    new.regent_json("circuit", "override", circuit_key("p1"), "open")
     wait_allow(agent, False)
     # The isolated member acknowledges no write, even if it still acts as leader.
-    result = isolated.regent("circuit", "force", circuit_key("p1"), "closed",
+    result = isolated.regent("circuit", "override", circuit_key("p1"), "closed",
                              timeout="1s")
     assert result.code != OK, result
     fleet.isolate(isolated, "heal")
@@ -431,7 +431,7 @@ def test_disconnected_agent_opens_and_closes_local_breaker(make_fleet):
             "open_duration": "1s", "jitter_percent": 0}}}})
     fleet.regent_json("bundle", "push", folder, "--region", "b1")
     agent = fleet.agent("b1-1", "b1", "--on-disconnect", "local",
-                        "--controller-timeout", "500", "--disconnect-grace-period", "0")
+                        "--controller-timeout", "500ms", "--disconnect-grace-period", "0")
     wait_allow(agent, True)
     wait_until(lambda: any(n.startswith("bundle-") or n.endswith(".tar.gz")
                            for n in os.listdir(agent.folder)), 30,

@@ -82,7 +82,7 @@ def prometheus_query(port, query):
 
 @needs_prometheus
 def test_prometheus_scrapes_controller_and_fires_alert(make_fleet, tmp_path):
-    fleet = make_fleet(0, "--scaling-interval", "1000")
+    fleet = make_fleet(0, "--scaling-interval", "1s")
     key, circuit = "m1/shop/deployment/web", "m1/shop/circuit/pay"
     write(str(tmp_path), "bundle/scaling.rego",
           "package scaling\n\ndesired_replicas := 9\n")
@@ -91,8 +91,8 @@ def test_prometheus_scrapes_controller_and_fires_alert(make_fleet, tmp_path):
     fleet.regent_json("target", "put", key, "-",
                       stdin="min: 1\nmax: 9\nreplicas: 3\n")
     fleet.regent_json("circuit", "put", circuit, "-", stdin="service: pay\n")
-    assert fleet.regent("target", "set", key, "4").code == OK
-    assert fleet.regent("circuit", "force", circuit, "open").code == OK
+    assert fleet.regent("target", "override", key, "--replicas", "4").code == OK
+    assert fleet.regent("circuit", "override", circuit, "open").code == OK
     port = free_port()
     config = write(str(tmp_path), "prometheus.yml", json.dumps({
         "global": {"scrape_interval": "1s", "scrape_timeout": "1s",
@@ -125,7 +125,7 @@ def test_prometheus_scrapes_controller_and_fires_alert(make_fleet, tmp_path):
 
 
 def test_followers_export_no_target_metrics(make_fleet):
-    fleet = make_fleet(3, "--scaling-interval", "1000")
+    fleet = make_fleet(3, "--scaling-interval", "1s")
     key = "m2/shop/deployment/web"
     fleet.regent_json("target", "put", key, "-",
                       stdin="min: 1\nmax: 9\nreplicas: 3\n")

@@ -24,7 +24,7 @@ def fleet():
             fleet.regent_json("target", "put", KEY, "-", "--note", "é\n<\"",
                               stdin="min: 1\nmax: 9\n")
             for user in ("ann", "ci", "oli"):
-                fleet.regent_json("role", "grant", user, "admin")
+                fleet.regent_json("auth", "role", "grant", user, "admin")
             yield fleet
     finally:
         collector.close()
@@ -38,16 +38,16 @@ def remote(fleet, user, *args):
 
 def test_backup_on_follower_is_audited_and_restore_keeps_the_log(fleet, tmp_path):
     backup = str(tmp_path / "backup")
-    result = remote(fleet, "ann", "backup", backup)
+    result = remote(fleet, "ann", "cluster", "backup", backup)
     assert result.code == OK, result
-    assert "ann" in [row["user"] for row in fleet.regent_json("audit", "list")
+    assert "ann" in [row["user"] for row in fleet.regent_json("cluster", "audit", "list")
                      if row.get("event") == "backup"]
-    fleet.regent_json("target", "set", KEY, "3")
-    before = fleet.regent_json("audit", "verify")
-    fleet.regent_json("restore", backup, "--yes")
+    fleet.regent_json("target", "override", KEY, "--replicas", "3")
+    before = fleet.regent_json("cluster", "audit", "verify")
+    fleet.regent_json("cluster", "restore", backup, "--yes")
     for c in fleet.controllers.values():
-        assert c.regent_json("audit", "verify", "--anchor", before["hash"])["first_number"] == 0
-    assert fleet.regent("audit", "verify", "--anchor", "0" * 64).code == FAILED
+        assert c.regent_json("cluster", "audit", "verify", "--anchor", before["hash"])["first_number"] == 0
+    assert fleet.regent("cluster", "audit", "verify", "--anchor", "0" * 64).code == FAILED
 
 
 def test_parallel_writes_are_limited_per_user(fleet):
@@ -67,7 +67,7 @@ def test_parallel_writes_are_limited_per_user(fleet):
         responses = [session.receive() for _ in range(60)]
     assert any(r["code"] == "OK" for r in responses)
     assert any(r["code"] == "BUSY" and "write-rate-limit" in r["text"] for r in responses)
-    assert remote(fleet, "ann", "target", "set", KEY, "4").code == OK
+    assert remote(fleet, "ann", "target", "override", KEY, "--replicas", "4").code == OK
 
 
 def test_apply_larger_than_the_burst_succeeds(fleet, tmp_path):
@@ -83,7 +83,7 @@ def test_export_is_verified_and_tampering_is_detected(fleet):
         return [gzip.decompress(body).decode() for _, body in list(fleet.collector.posted)]
 
     def verify(lines, *args):
-        return fleet.regent("audit", "verify", "-", *args, stdin="\n".join(lines))
+        return fleet.regent("cluster", "audit", "verify", "-", *args, stdin="\n".join(lines))
     wait_until(lambda: verify(batches()).code == OK, 30, "the collector has all records")
     rows = {row["number"]: row for batch in batches() for row in json.loads(batch)}
     lines = [json.dumps(rows[number]) for number in sorted(rows)]
@@ -112,7 +112,7 @@ def test_every_record_is_logged_and_exported_before_it_expires(make_fleet, tmp_p
             assert all(session.receive()["code"] == "OK" for _ in range(50))
     c.kill()
     fleet.start()
-    wait_until(lambda: fleet.regent("audit", "verify", export).code == OK, 30,
+    wait_until(lambda: fleet.regent("cluster", "audit", "verify", export).code == OK, 30,
                "the file has all records")
     assert len(set(re.findall(r"audit number=(\d+)", c.log_text()))) >= 450
     c.stop()
@@ -120,6 +120,6 @@ def test_every_record_is_logged_and_exported_before_it_expires(make_fleet, tmp_p
     fleet.start()
 
     def expired():
-        fleet.regent_json("target", "set", f"{KEY}0", "2")
-        return fleet.regent_json("audit", "verify")["first_number"] > 0
+        fleet.regent_json("target", "override", f"{KEY}0", "--replicas", "2")
+        return fleet.regent_json("cluster", "audit", "verify")["first_number"] > 0
     wait_until(expired, 30, "records expire")

@@ -22,7 +22,7 @@ def read(file):
 def populate(fleet, folder):
     assert fleet.regent("circuit", "put", CIRCUIT, "-",
                         stdin="service: pay\n").code == OK
-    assert fleet.regent("circuit", "force", CIRCUIT, "open").code == OK
+    assert fleet.regent("circuit", "override", CIRCUIT, "open").code == OK
     assert fleet.regent("target", "put", TARGET, "-",
                         stdin="min: 2\nmax: 5\n").code == OK
     bundle = make_bundle(folder)
@@ -37,7 +37,7 @@ def test_restore_reverts_cluster_and_agents_follow(make_fleet, tmp_path):
 
     file = str(tmp_path / "backup")
     first, second = old.followers()
-    backup = first.regent_json("backup", file)
+    backup = first.regent_json("cluster", "backup", file)
     assert backup["revision"] and backup["rows"]
     contents = read(file)
     assert len(contents) == backup["bytes"] and b"PRIVATE KEY" not in contents
@@ -49,16 +49,16 @@ def test_restore_reverts_cluster_and_agents_follow(make_fleet, tmp_path):
     truncated = write(str(tmp_path), "cut", "")
     with open(truncated, "wb") as opened:
         opened.write(contents[:-1])
-    assert second.regent("restore", truncated).code == REFUSED
+    assert second.regent("cluster", "restore", truncated).code == REFUSED
     before = second.status()
-    assert second.regent("restore", file, "--note", "undo").code == OK
+    assert second.regent("cluster", "restore", file, "--note", "undo").code == OK
     wait_until(lambda: is_open(agent), 20, "the agent sees the restored circuit")
     old.wait_converged()
     after = second.status()
     assert after["timeline"] > before["timeline"]
     assert after["revision"] > before["revision"]
     assert second.regent_json("bundle", "show", "--region", "eu")["version"] == 1
-    row = second.regent_json("audit", "list", "--limit", "1")[0]
+    row = second.regent_json("cluster", "audit", "list", "--limit", "1")[0]
     assert (row["command"], row["note"]) == ("restore", "undo")
 
     # The whole cluster is lost. The agent is pointed at a new one and keeps its cached
@@ -69,16 +69,16 @@ def test_restore_reverts_cluster_and_agents_follow(make_fleet, tmp_path):
     agent.argv[agent.argv.index("--controllers") + 1] = new.any().agent_address
     agent.start()
     wait_until(lambda: is_open(agent), 20, "the agent loads its cached state")
-    assert new.regent("restore", file).code == OK
+    assert new.regent("cluster", "restore", file).code == OK
     assert new.regent_json("target", "show", TARGET)["desired"] == 2
-    assert new.regent("circuit", "force", CIRCUIT, "closed").code == OK
+    assert new.regent("circuit", "override", CIRCUIT, "closed").code == OK
     wait_until(lambda: agent.peek("pay").get("state") == "closed", 60,
                lambda: f"the agent follows the new cluster: {agent.feed()}")
 
 
 def test_nearly_full_state_is_restored_in_place(make_fleet, tmp_path):
     """The backup shares no data with the state, so both must be stored beside the upload."""
-    fleet, file, mib = make_fleet(3, "--db-max-size", "16"), str(tmp_path / "backup"), 1 << 20
+    fleet, file, mib = make_fleet(3, "--db-max-size", "16MiB"), str(tmp_path / "backup"), 1 << 20
     quota, paths = 6 * mib, [f"d{i}" for i in range(8)]
 
     def request(cmd, body=b"", **args):
@@ -98,9 +98,9 @@ def test_nearly_full_state_is_restored_in_place(make_fleet, tmp_path):
                 for path in (paths[0], paths[-1])}
 
     fill("a")
-    fleet.regent_json("backup", file)
+    fleet.regent_json("cluster", "backup", file)
     fill("b")
-    contents, audit = read(file), fleet.regent_json("audit", "list")
+    contents, audit = read(file), fleet.regent_json("cluster", "audit", "list")
 
     # The upload is complete, but a damaged one is refused, and its client goes away.
     for offset in range(0, len(contents), mib):
@@ -110,13 +110,13 @@ def test_nearly_full_state_is_restored_in_place(make_fleet, tmp_path):
     for member in fleet.controllers.values():
         member.kill()
     fleet.start()
-    assert letters(fleet.leader()) == {"b"} and fleet.regent_json("audit", "list") == audit
+    assert letters(fleet.leader()) == {"b"} and fleet.regent_json("cluster", "audit", "list") == audit
     assert fleet.leader().status()["bytes"] < quota
     fleet.regent_json("circuit", "put", CIRCUIT, "-", stdin="service: pay\n")
 
     absent = fleet.followers()[0]
     absent.stop()
-    result = fleet.leader().regent("restore", file, timeout=f"{60 * SLOW:.0f}s")
+    result = fleet.leader().regent("cluster", "restore", file, timeout=f"{60 * SLOW:.0f}s")
     assert result.code == OK, result
     absent.start()
     fleet.wait_converged(60)
@@ -132,12 +132,12 @@ def test_backup_keeps_fifo_and_symlink(dev, tmp_path):
     reader = threading.Thread(target=lambda: contents.append(read(pipe)),
                               daemon=True)
     reader.start()
-    assert dev.regent("backup", pipe).code == OK
+    assert dev.regent("cluster", "backup", pipe).code == OK
     reader.join(60)
     assert stat.S_ISFIFO(os.stat(pipe).st_mode) and len(contents[0]) > 0
 
     os.symlink("there", link)  # The link dangles at first and then points to a file.
     for _ in range(2):
-        backup = dev.regent_json("backup", link)
+        backup = dev.regent_json("cluster", "backup", link)
         assert os.path.islink(link) and len(read(target)) == backup["bytes"]
     assert sorted(os.listdir(tmp_path)) == ["l", "p", "there"]

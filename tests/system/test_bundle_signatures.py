@@ -39,7 +39,7 @@ class Region:
         return self.ok("bundle", "push", archive, "--create-region", "--yes", *args)
 
     def trust(self, key):
-        self.ok("signing-key", "add", key, f"{self.fleet.home}/{key}.pub",
+        self.ok("auth", "signing-key", "add", key, f"{self.fleet.home}/{key}.pub",
                 "--signing-alg", "EdDSA", "--create-region")
 
     def add_target(self):
@@ -96,7 +96,7 @@ def test_stored_versions_need_a_current_key(fleet):
     region.trust("new")
     for key in ("old", "new", "new"):
         region.push(build(fleet, key))
-    region.ok("signing-key", "delete", "old")
+    region.ok("auth", "signing-key", "delete", "old")
     assert region.ok("bundle", "rollback")["version"] == 3
     region.refuses("not signed", "bundle", "rollback")
     for version in ("1", "2"):
@@ -155,7 +155,7 @@ def test_rollout_stops_when_its_key_is_deleted(fleet):
 
 def test_restore_warns_that_it_drops_a_newer_key(fleet, tmp_path):
     backup = str(tmp_path / "backup")
-    fleet.regent_json("backup", backup)
+    fleet.regent_json("cluster", "backup", backup)
     Region(fleet, "later").trust("new")
-    warning, = fleet.regent_json("restore", backup)["warnings"]
+    warning, = fleet.regent_json("cluster", "restore", backup)["warnings"]
     assert "later/new" in warning

@@ -81,7 +81,7 @@ def test_controller_serves_active_bundle_with_etag(fleet, tmp_path):
 def test_polled_bundle_is_activated_and_rollback_holds(fleet, tmp_path):
     push(fleet, tmp_path, "p1", 3)
     result = fleet.regent("bundle", "source", "set", url(fleet, "p1") + "?\x9b2J",
-                          "--region", "p2", "--every", "5s",
+                          "--region", "p2", "--interval", "5s",
                           "--note", "one source")
     assert result.code == OK, result
     wait_until(lambda: active(fleet, "p2").get("sha256") ==
@@ -103,10 +103,10 @@ def test_polled_bundle_is_activated_and_rollback_holds(fleet, tmp_path):
     wait_until(lambda: active(fleet, "p2")["version"] == 3, 30,
                "the third bundle is active")
     assert "one source" in fleet.regent("bundle", "source", "list").out
-    assert fleet.regent("bundle", "source", "set", "--stop", "--region",
+    assert fleet.regent("bundle", "source", "delete", "--region",
                         "p2").code == OK
     assert source_status(fleet, "p2") == {}
-    assert fleet.regent("bundle", "source", "set", "--stop", "--region",
+    assert fleet.regent("bundle", "source", "delete", "--region",
                         "p2").code == NOTFOUND
     assert active(fleet, "p2")["version"] == 3
 
@@ -117,7 +117,7 @@ def test_failed_poll_is_reported_and_keeps_active_bundle(fleet, tmp_path):
         push(fleet, tmp_path, "p3", 3)
         server.body = b"no archive"
         assert fleet.regent("bundle", "source", "set", server.url, "--region", "p3",
-                            "--every", "5s").code == OK
+                            "--interval", "5s").code == OK
         wait_until(lambda: "error" in source_status(fleet, "p3"), 30,
                    "the source reports an error")
         wait_until(lambda: poll_count(fleet, "p3", "failed") >= 2, 30,
@@ -149,10 +149,10 @@ def test_poll_sends_token_and_requires_signature(tmp_path):
     tokens = f"{server.url} {write(str(tmp_path), 'token', 't0ken')}"
     try:
         with running_fleet(0, *FAST_ELECTION, "--pull-tokens", tokens) as fleet:
-            assert fleet.regent("signing-key", "add", "ci", key + ".pub", "--region",
+            assert fleet.regent("auth", "signing-key", "add", "ci", key + ".pub", "--region",
                                 "k1").code == OK
             assert fleet.regent("bundle", "source", "set", server.url + "b.tar.gz",
-                                "--region", "k1", "--every", "5s").code == OK
+                                "--region", "k1", "--interval", "5s").code == OK
             wait_until(lambda: "is not signed" in source_status(fleet, "k1").get("error", {}).get(
                 "text", ""), 30, "the unsigned bundle is rejected")
             assert server.headers["Authorization"] == "Bearer t0ken"
@@ -165,10 +165,9 @@ def test_poll_sends_token_and_requires_signature(tmp_path):
 
 @pytest.mark.parametrize("args,code", [
     (("http://127.0.0.1/",), USAGE),
-    (("--stop",), USAGE),
-    (("http://127.0.0.1/", "--stop", "--region", "x"), USAGE),
+    (("--region", "x"), USAGE),
     (("ftp://127.0.0.1/", "--region", "x"), REFUSED),
-    (("http://127.0.0.1/", "--region", "x", "--every", "1s"), REFUSED)])
+    (("http://127.0.0.1/", "--region", "x", "--interval", "1s"), REFUSED)])
 def test_invalid_source_arguments_are_rejected(fleet, args, code):
     result = fleet.regent("bundle", "source", "set", *args)
     assert result.code == code and result.err, result

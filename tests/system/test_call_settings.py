@@ -81,7 +81,7 @@ def test_policy_overrides_spec_and_invalid_result_keeps_last_settings(dev, tmp_p
     assert dev.regent("bundle", "push", str(tmp_path), "--region", "eu", "--yes").code == OK
     wait_delivered(1, timeout_ms=302)
     assert "timeout 302ms" in dev.regent("explain", "circuit", key).out
-    dev.regent_json("circuit", "force", key, "closed")
+    dev.regent_json("circuit", "override", key, "closed")
     set_timeout("-7")
     wait_until(lambda: is_invalid() and all("-7ms" in text for text in (
         dev.regent("status").out, dev.regent("explain", "circuit", key).out,

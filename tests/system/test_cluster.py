@@ -162,7 +162,7 @@ class Writer(threading.Thread):
         self.n_attempts += 1
         number = self.n_attempts
         if number % 4 == 0:
-            result = c.regent("circuit", "force", self.circuit, "open",
+            result = c.regent("circuit", "override", self.circuit, "open",
                               "--note", str(number), timeout="5s")
             if result.code == OK:
                 self.note = number
@@ -265,7 +265,7 @@ def test_in_flight_writes_are_applied_once_after_leader_kill(make_fleet):
             assert response["code"] == "OK", response
             session.socket.close()
         leader.start()
-    rows = fleet.leader().regent_json("audit", "list", "--limit", "1000")
+    rows = fleet.leader().regent_json("cluster", "audit", "list", "--limit", "1000")
     keys = [row["key"] for row in rows]
     assert len(keys) == len(set(keys)) == 20 * scaled_count(3), keys
 

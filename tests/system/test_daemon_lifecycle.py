@@ -50,7 +50,7 @@ def test_dev_uses_its_keys_in_a_deep_directory(make_fleet, tmp_path, monkeypatch
     c.stop()
     deep.mkdir()
     monkeypatch.chdir(deep)
-    write(str(deep), "c.yaml", "{dev: true, data-dir: state, db-max-size: 16}")
+    write(str(deep), "c.yaml", "{dev: true, data-dir: state, db-max-size: 16MiB}")
     c.argv[1:] = ["--config", "c.yaml", "--agent-address", c.agent_address,
                   "--http-address", f"127.0.0.1:{c.http}"]
     c.socket = "state/dev/admin.sock"
@@ -169,7 +169,7 @@ def test_agent_reloads_hooks_and_sources(secure, tmp_path):
         keys = {"sources": statsd(name, address=f"127.0.0.1:{port}", socket="s"),
                 "scale-command": ["touch", str(tmp_path / name)]}
         assert "changed=scale-command,sources" in reload(agent, keys)
-        secure.regent_json("target", "set", key, str(size))
+        secure.regent_json("target", "override", key, "--replicas", str(size))
         wait_until((tmp_path / name).exists, 60, "the new hook runs")
         wait_used(name)
     for extra in {"observe-command": ["false"]}, {}:
@@ -236,7 +236,7 @@ def test_daemons_start_work_and_stop_with_a_full_log_pipe(make_fleet, audit_log)
             daemon.process = subprocess.Popen(daemon.argv, stdout=pipe, stderr=pipe)
         fleet.start()
         fleet.regent_json("circuit", "put", "eu/shop/circuit/pay", "-", stdin="service: pay\n")
-        fleet.regent_json("circuit", "force", "eu/shop/circuit/pay", "open", "--note", "test")
+        fleet.regent_json("circuit", "override", "eu/shop/circuit/pay", "open", "--note", "test")
         wait_until(lambda: agent.peek("pay").get("state") == "open", 60, "the agent obeys")
         assert os.get_blocking(pipe.fileno())
         agent.stop()
@@ -275,6 +275,6 @@ def test_flood_of_all_ports_leaves_descriptors(make_fleet, tmp_path, limit):
                    "descriptors are free before idle connections time out")
         wait_until(lambda: c.regent("target", "put", key, "-", stdin=(
             "min: 1\nmax: 9\nreplicas: 2\nactuator: {agent: n1}\n")).code == OK, 30, "a write")
-        fleet.regent_json("target", "set", key, "3")
+        fleet.regent_json("target", "override", key, "--replicas", "3")
         wait_until(agent.hook_calls, 60, "the hook runs")
     assert "Too many open files" not in c.log_text() + agent.log_text()

@@ -1,5 +1,5 @@
 """Tests the dashboard API and its server-sent events on real controllers, and the terminal
-views `regent plot` and `regent top`.
+views `regent target plot` and `regent cluster top`.
 """
 import fcntl
 import http.client
@@ -60,7 +60,7 @@ class Events:
 
 @pytest.fixture(scope="module")
 def fleet(tmp_path_factory):
-    with running_fleet(3, "--anonymous-data-api", "--scaling-interval", "1000") as started:
+    with running_fleet(3, "--anonymous-data-api", "--scaling-interval", "1s") as started:
         bundle = make_bundle(str(tmp_path_factory.mktemp("bundle")))
         for region in ("eu", "us"):
             started.regent_json("bundle", "push", bundle, "--region", region,
@@ -75,11 +75,11 @@ def fleet(tmp_path_factory):
 
 
 def test_plot_renders_text_and_svg(fleet):
-    result = fleet.any().regent("plot", "target", WEB, "--since", "5m")
+    result = fleet.any().regent("target", "plot", WEB, "--since", "5m")
     assert "desired: 2\n" in result.out and "observed: " in result.out, result
     assert "\x1b" not in result.out
     assert max(map(len, result.out.splitlines())) == 80
-    result = fleet.any().regent("plot", "circuit", PAY, "-o", "svg")
+    result = fleet.any().regent("circuit", "plot", PAY, "-o", "svg")
     assert ElementTree.fromstring(result.out).tag.endswith("svg"), result
     assert "state: closed" in result.out
 
@@ -109,7 +109,7 @@ def test_every_member_serves_dashboard_api(fleet):
 
 
 def test_missing_metrics_are_explained_without_the_built_in_policy(make_fleet):
-    leader = make_fleet(1, "--anonymous-data-api", "--scaling-interval", "1000").leader()
+    leader = make_fleet(1, "--anonymous-data-api", "--scaling-interval", "1s").leader()
     leader.regent_json("target", "put", WEB, "-", stdin=(
         "{min: 2, max: 9, replicas: 2, slo: {p99_latency: 500ms},"
         " metrics: [{name: jobs, per_replica: 5}]}"))
@@ -144,12 +144,12 @@ def test_event_stream_resumes_from_last_event_id(fleet):
         events = Events(c)
         event_id, overview = events.next("overview")
         assert overview["groups"]
-        c.regent_json("target", "pause", WEB, "--note", "for a test")
+        c.regent_json("target", "override", WEB, "--note", "for a test")
         assert events.next("audit")[1]["note"] == "for a test"
         events.next("overview", lambda overview: "override" in
                     [alert["status"] for alert in overview["alerts"]])
         events.close()
-        c.regent_json("target", "resume", WEB)
+        c.regent_json("target", "release", WEB)
         events = Events(c, Last_Event_ID=event_id)
         events.next("overview", lambda overview: "override" not in
                     [alert["status"] for alert in overview["alerts"]])
@@ -174,11 +174,11 @@ def test_event_streams_are_limited(fleet):
     wait_until(has_room, 40, "closed streams free their slots")
 
 
-# -- regent top ---------------------------------------------------------------
+# -- regent cluster top ---------------------------------------------------------------
 
 
 class Screen:
-    """Runs `regent top` in an 80-column pseudo-terminal."""
+    """Runs `regent cluster top` in an 80-column pseudo-terminal."""
 
     def __init__(self, controller):
         self.terminal, self.slave = os.openpty()
@@ -187,7 +187,7 @@ class Screen:
         self.before = termios.tcgetattr(self.slave)
         self.output = ""
         self.process = subprocess.Popen(
-            [program("regent"), "top", "--socket", controller.socket],
+            [program("regent"), "cluster", "top", "--socket", controller.socket],
             stdin=self.slave, stdout=self.slave, stderr=self.slave,
             env={**os.environ, "TERM": "xterm", "NO_COLOR": "1"})
 

@@ -28,7 +28,7 @@ test_sizes_are_numbers if count(no_number) == 0
 @pytest.fixture(scope="module")
 def fleet():
     """Starts three controllers that evaluate every second and allow anonymous data API reads."""
-    with running_fleet(3, "--scaling-interval", "1000", "--pull-allowlist",
+    with running_fleet(3, "--scaling-interval", "1s", "--pull-allowlist",
                        "127.0.0.1", "--anonymous-data-api") as fleet:
         yield fleet
 
@@ -224,7 +224,7 @@ def test_failed_poll_keeps_last_valid_document(fleet, source, tmp_path):
     assert put_policy(fleet, str(tmp_path), "d7").code == OK
     region_args = ("--region", "d7")
     source.body = b'{"web": 5}'
-    result = fleet.regent("data", "source", "set", "sizes", source.url, "--every", "5s",
+    result = fleet.regent("data", "source", "set", "sizes", source.url, "--interval", "5s",
                          *region_args)
     assert result.code == OK, result
     wait_until(lambda: show_document(fleet, "sizes", *region_args).get("document") == {"web": 5},
@@ -259,7 +259,7 @@ def test_failed_poll_keeps_last_valid_document(fleet, source, tmp_path):
 
 def test_unchanged_document_is_not_committed_again(fleet, source):
     source.body = b"[1]"
-    assert fleet.regent("data", "source", "set", "same", source.url, "--every",
+    assert fleet.regent("data", "source", "set", "same", source.url, "--interval",
                        "5s").code == OK
     wait_until(lambda: show_document(fleet, "same").get("document") == [1], 30,
                "the document is stored")
@@ -271,7 +271,7 @@ def test_unchanged_document_is_not_committed_again(fleet, source):
 
 def test_unreachable_source_is_reported(fleet):
     fleet.regent_json("data", "source", "set", "away", f"http://127.0.0.1:{free_port()}/",
-                     "--every", "5s")
+                     "--interval", "5s")
     wait_until(lambda: show_document(fleet, "away").get("error"), 30,
                "the error is reported")
     assert "document" not in show_document(fleet, "away")
@@ -280,8 +280,8 @@ def test_unreachable_source_is_reported(fleet):
 
 @pytest.mark.parametrize("args", [
     ("ftp://x/y",), ("file:///etc/passwd",), ("nothing",),
-    ("http://x/ y",), ("http://x/", "--every", "1s"),
-    ("http://x/", "--every", "31d")])
+    ("http://x/ y",), ("http://x/", "--interval", "1s"),
+    ("http://x/", "--interval", "31d")])
 def test_invalid_source_is_rejected(fleet, args):
     result = fleet.regent("data", "source", "set", "bad", *args)
     assert result.code in (REFUSED, USAGE), result
@@ -312,7 +312,7 @@ def open_circuit(fleet, folder, policy):
     write(folder, "breaker.rego", policy)
     fleet.regent_json("bundle", "push", folder, "--region", "a1")
     fleet.regent_json("circuit", "put", CIRCUIT, "-", stdin=LONG_OPEN_SPEC)
-    agent = fleet.agent("a1-1", "a1", "--policy-timeout", "500000")
+    agent = fleet.agent("a1-1", "a1", "--policy-timeout", "500ms")
     wait_until(lambda: agent.circuit("mail"), 30, "the agent knows the circuit")
 
     def opened():

@@ -103,7 +103,7 @@ def evaluate(port, user):
 
 def options(collector):
     return ("--decision-log", f"http://127.0.0.1:{collector.port}",
-            "--decision-log-min-delay", "10", "--decision-log-max-delay", "20")
+            "--decision-log-delay", "20ms")
 
 
 def check_events(events):
@@ -120,7 +120,7 @@ def test_no_event_is_lost_when_collector_fails(tmp_path):
     folder = make_bundle(str(tmp_path), {"log.rego": mask_policy(), "a.rego": RULES},
                          manifest={"revision": "r7"})
     try:
-        with running_fleet(1, "--anonymous-data-api", "--scaling-interval", "1000",
+        with running_fleet(1, "--anonymous-data-api", "--scaling-interval", "1s",
                            *options(collector)) as fleet:
             controller = fleet.controllers[1]
             result = fleet.regent("bundle", "push", folder, "--region", "eu")
@@ -198,9 +198,9 @@ def test_file_sink_logs_api_decisions_and_ticks(tmp_path):
 def test_upload_uses_client_certificate_and_token(tmp_path):
     authority = str(tmp_path / "authority")
     token = write(str(tmp_path), "token", "t0ken\n")
-    assert run_regent("pki", "init", authority).code == OK
+    assert run_regent("auth", "ca", "init", authority).code == OK
     for name in ("1", "2"):
-        result = run_regent("pki", "issue", authority, f"member/{name}",
+        result = run_regent("auth", "cert", "issue", authority, f"member/{name}",
                             str(tmp_path / name), "--host", "localhost")
         assert result.code == OK, result
     collector = Collector(str(tmp_path / "1"))
@@ -210,9 +210,9 @@ def test_upload_uses_client_certificate_and_token(tmp_path):
         url = f"https://localhost:{collector.port}"
         with running_fleet(0, "--decision-log", url,
                            "--decision-log-pki", str(tmp_path / "2"),
-                           "--otlp-url", url + "/v1/metrics", "--otlp-interval", "1000",
+                           "--otlp-url", url + "/v1/metrics", "--otlp-interval", "1s",
                            "--otlp-pki", str(tmp_path / "2"),
-                           "--decision-log-token", token) as fleet:
+                           "--decision-log-token-file", token) as fleet:
             result = fleet.regent("bundle", "push", folder, "--region", "eu")
             assert result.code == OK, result
             http_get(fleet.controllers[1].http, "/v1/data/lib")

@@ -21,7 +21,7 @@ AGENTS = 4
 @pytest.fixture(scope="module")
 def fleet():
     """Starts three controllers for the module. Each test uses its own region."""
-    with running_fleet(3, *FAST_ELECTION, "--scaling-interval", "1000", "--verbose") as instance:
+    with running_fleet(3, *FAST_ELECTION, "--scaling-interval", "1s", "--verbose") as instance:
         yield instance
 
 
@@ -137,7 +137,7 @@ def test_group_shares_its_maximum_by_priority(fleet, tmp_path):
     for row in decisions(fleet, "gr1"):
         size[row["key"]] = row["desired"]
         assert size[low] + 2 * size[high] <= 12, row
-    replayed = fleet.leader().regent_json("replay", "--exact", "--region", "gr1")
+    replayed = fleet.leader().regent_json("policy", "replay", "--exact", "--region", "gr1")
     assert replayed["decisions"] >= 3 and replayed["differing"] == 0, replayed
 
 
@@ -209,7 +209,7 @@ def test_forced_closed_circuit_ignores_policy(fleet, tmp_path):
                       max_open_duration="100ms")
     with Traffic(circuit.agents, [BAD]):
         wait_until(lambda: circuit.row()["opens"] > 0, 60, "the policy opens the circuit")
-        fleet.regent_json("circuit", "force", circuit.key, "closed")
+        fleet.regent_json("circuit", "override", circuit.key, "closed")
         opens = circuit.row()["opens"]
         fleet.wait_ticks("circuit", 4)
         row = circuit.row()
@@ -335,7 +335,7 @@ def test_threshold_outage_is_logged_and_listed_as_one_incident(fleet):
     with Traffic(circuit.agents, [BAD]):
         wait_until(lambda: circuit.row().get("status", {}).get("incident", {})
                    .get("failed_rounds", 0) >= 2, 90, "two rounds of probes fail")
-    for command in (("decisions", "--target"), ("history", "circuit")):
+    for command in (("decisions", "--target"), ("circuit", "history")):
         short = fleet.regent(*command, circuit.key).out
         full = fleet.regent(*command, circuit.key, "--all").out
         assert re.search(cause, short) and "failed probe rounds" in short
@@ -344,7 +344,7 @@ def test_threshold_outage_is_logged_and_listed_as_one_incident(fleet):
 
 
 def test_trips_and_surges_are_decided_without_ticks(make_fleet):
-    fleet = make_fleet(1, "--scaling-interval", "4000", "--circuit-interval", "60000")
+    fleet = make_fleet(1, "--scaling-interval", "4s", "--circuit-interval", "1m")
     put(fleet, "circuit", "eu/shop/circuit/pay", service="pay", min_volume=10**9)
     put(fleet, "target", "eu/shop/deployment/web", min=1, max=1000, service="shop",
         actuator={"agent": "n1"}, settings={"window": "1h", "scale_down": {"stabilization": "1h"}},
@@ -380,7 +380,7 @@ def test_trips_and_surges_are_decided_without_ticks(make_fleet):
         return [row for row in reasons("consecutive failures") if row["tick"] % 10**9]
     wait_until(surges, 110, "a surge scales the target out")
     wait_until(trips, 60, "a trip opens the circuit")
-    wait_until(lambda: fleet.regent_json("replay", "--exact")["decisions"] >=
+    wait_until(lambda: fleet.regent_json("policy", "replay", "--exact")["decisions"] >=
                len(decisions(fleet, "eu")), 30, "all decisions replay")
 
 
@@ -506,7 +506,7 @@ def test_ineffective_shedding_is_audited_and_explained(fleet, tmp_path):
     circuit = Circuit(fleet, "v1", min_volume=50, open_duration="1s")
 
     def audit_entries():
-        return [row for row in fleet.leader().regent_json("audit", "list")
+        return [row for row in fleet.leader().regent_json("cluster", "audit", "list")
                 if row.get("key") == circuit.key
                 and "does not help" in row.get("text", "")]
 

@@ -86,7 +86,7 @@ def test_json_has_both_keys_and_user_data_is_unchanged(make_fleet):
     labels = {old.split(".")[-1]: "x" for old, _ in aliases("JSON_KEY")}
     fleet.regent("target", "put", key, "-",
                  stdin=json.dumps({"min": 1, "max": 5, "labels": labels}))
-    fleet.regent("target", "set", key, "3")
+    fleet.regent("target", "override", key, "--replicas", "3")
     target = fleet.regent_json("target", "show", key)
     assert target["override"] == target["pin"]
     assert target["override"]["user"] == target["override"]["by"]

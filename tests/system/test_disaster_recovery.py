@@ -231,13 +231,13 @@ def test_agents_follow_a_survivor_that_missed_writes(make_fleet):
     fleet = make_fleet(3)
     agent, leader, survivor = fleet.agent("n1", "eu"), fleet.leader(), fleet.followers()[0]
     leader.regent_json("target", "put", KEY, "-", stdin="min: 1\nmax: 50\nactuator: {agent: n1}")
-    leader.regent_json("target", "set", KEY, "2")
+    leader.regent_json("target", "override", KEY, "--replicas", "2")
     wait_until(lambda: scaled_to(agent) == [2], 60, "2 replicas run")
-    leader.regent_json("target", "resume", KEY)
+    leader.regent_json("target", "release", KEY)
     wait_until(lambda: "override" not in survivor.regent_json("target", "show", KEY), 30,
                "the survivor has the target")
     survivor.stop()
-    fleet.leader().regent_json("target", "set", KEY, "4")
+    fleet.leader().regent_json("target", "override", KEY, "--replicas", "4")
     wait_until(lambda: scaled_to(agent) == [2, 4], 60, "4 replicas run")
     before = agent.feed()
     for c in fleet.controllers.values():
@@ -249,7 +249,7 @@ def test_agents_follow_a_survivor_that_missed_writes(make_fleet):
     assert agent.feed()["revision"] > before["revision"]
     wait_until(lambda: survivor.regent_json("target", "show", KEY)["desired"] == 4, 60,
                "the target continues from its observed size")
-    survivor.regent_json("target", "set", KEY, "15")
+    survivor.regent_json("target", "override", KEY, "--replicas", "15")
     wait_until(lambda: scaled_to(agent)[-1] == 15, 60, "15 replicas run")
     assert set(scaled_to(agent)[1:]) == {4, 15}
 
@@ -284,7 +284,7 @@ def test_rejoin_fails_for_single_member(make_fleet):
 
 
 def test_stopping_leader_transfers_leadership(make_fleet):
-    fleet = make_fleet(3, "--election-timeout", "15000")
+    fleet = make_fleet(3, "--election-timeout", "15s")
     leader = fleet.leader()
     others = fleet.followers()
     leader.send(signal.SIGTERM)
@@ -301,7 +301,7 @@ def test_member_without_quorum_serves_only_stale_reads(make_fleet):
         c.kill()
     assert one.regent("status").code == NOLEADER  # Even if it has not stepped down yet.
     wait_until(lambda: not healthy(one), 30, "the member reports itself unhealthy")
-    assert one.regent("target", "set", KEY, "8", timeout="2s").code != OK
+    assert one.regent("target", "override", KEY, "--replicas", "8", timeout="2s").code != OK
     result = one.regent("target", "show", KEY)
     assert result.code == NOLEADER and "--stale" in result.err, result
     result = one.regent("target", "show", KEY, "--stale")
@@ -317,7 +317,7 @@ def test_agent_follows_reinitialized_cluster(make_fleet):
     c, key = fleet.any(), "eu/a/circuit/pay"
     c.regent_json("circuit", "put", key, "-", stdin="service: pay\n")
     for _ in range(5):
-        c.regent_json("circuit", "force", key, "closed")
+        c.regent_json("circuit", "override", key, "closed")
     agent = fleet.agent("n1", "eu")
     wait_until(lambda: agent.circuit("pay").get("state") == "closed", 30,
                "the agent knows the circuit")
@@ -327,7 +327,7 @@ def test_agent_follows_reinitialized_cluster(make_fleet):
     fleet.start()
     assert c.regent("circuit", "show", key).code == NOTFOUND
     c.regent_json("circuit", "put", key, "-", stdin="service: pay\n")
-    c.regent_json("circuit", "force", key, "open")
+    c.regent_json("circuit", "override", key, "open")
     wait_until(lambda: agent.circuit("pay").get("state") == "open", 30,
                "the agent sees the override")
 
@@ -383,7 +383,7 @@ def test_skewed_member_clock_does_not_expire_override(make_fleet):
     wait_until(lambda: "direction=ahead" in third.log_text(), 30,
                "the member logs its clock skew")
     fleet.regent_json("circuit", "put", key, "-", stdin="service: pay\n")
-    fleet.regent_json("circuit", "force", key, "open", "--for", "30m")
+    fleet.regent_json("circuit", "override", key, "open", "--for", "30m")
     for _ in range(6):  # Try to make the skewed member the leader.
         leader = fleet.leader()
         if leader is third:

@@ -135,7 +135,7 @@ def test_history_yields_to_raft_on_a_full_disk(small_disk, make_fleet):
 
 
 def test_size_limit_that_shortens_the_history_is_a_problem(make_fleet):
-    fleet = make_fleet(1, *FAST_ELECTION, "--history-retention-size", "20")
+    fleet = make_fleet(1, *FAST_ELECTION, "--history-retention-size", "20MiB")
     member = fleet.any()
     member.stop()
     write_old_history(pathlib.Path(member.folder, "history"), 4)
@@ -150,7 +150,7 @@ def test_members_grow_to_hold_the_state_of_a_larger_leader(make_fleet):
     for member in follower, offline:
         member.stop()
         shutil.rmtree(member.folder + "/state")  # It is rebuilt with the smaller size.
-        member.argv += ["--db-max-size", "16"]
+        member.argv += ["--db-max-size", "16MiB"]
     follower.start()
     put_target(large, WEB)
     for i in range(17):

@@ -290,7 +290,7 @@ def agent_starts_with_an_expired_certificate(fleet, c):
     time.sleep(2)
     agent = start_agent(fleet, "late", "--pki-dir", folder)
     wait_check(c, *on_its_host(agent), result="FAIL", summary="late/late has expired",
-               command="pki issue .*agent/late/late")
+               command="auth cert issue .*agent/late/late")
     # The agent is not authenticated, so it must not be able to degrade the cluster.
     wait_row(lambda: problems(c), type="handshake", severity="info", cause="expired")
     fleet.issue("agent/late/late")
@@ -353,7 +353,7 @@ def member_certificate_expired(fleet, c):
     member.kill()
     fleet.issue("member/3", "1s", host="localhost")
     member.start()
-    with reported(c, "member_down", "expired", "pki issue", member="3"):
+    with reported(c, "member_down", "expired", "auth cert issue", member="3"):
         wait_check(member, result="FAIL", summary="certificate of controller 3 has expired")
         fleet.issue("member/3", host="localhost")
 
@@ -387,7 +387,7 @@ def fleet(tmp_path_factory):
     config = write(home, "regentd.yaml", json.dumps({"prometheus-servers": [
         f"private http://{address} allow=other/shop"]}))
     try:
-        with running_fleet(3, "--config", config, "--scaling-interval", "1000",
+        with running_fleet(3, "--config", config, "--scaling-interval", "1s",
                            "--prometheus-url", f"http://{address}", validity="1d") as fleet:
             fleet.exporter = exporter
             yield fleet
@@ -444,7 +444,7 @@ def test_manifests_are_checked_without_being_applied(fleet, tmp_path):
         wait_check(fleet.any(), "-f", str(tmp_path), result=result, summary=summary)
     assert fleet.regent("target", "show", key).code != OK
 
-    wait_until(lambda: fleet.regent("role", "grant", "ann", "viewer").code == OK, 60, "a role")
+    wait_until(lambda: fleet.regent("auth", "role", "grant", "ann", "viewer").code == OK, 60, "a role")
     viewer = fleet, fleet.issue("operator/ann"), "-f", str(tmp_path)
     wait_row(lambda: remote_doctor(*viewer), result="FAIL", summary="author", remedy="role")
     assert "good" not in str(remote_doctor(*viewer))
@@ -453,7 +453,7 @@ def test_manifests_are_checked_without_being_applied(fleet, tmp_path):
 def test_own_expired_certificate_is_named(fleet):
     pki = fleet.issue("operator/bob", "1s")
     wait_row(lambda: remote_doctor(fleet, pki), result="FAIL", section="connection",
-             summary="expired", remedy="pki issue")
+             summary="expired", remedy="auth cert issue")
 
 
 def test_many_objects_give_a_short_output(fleet):

@@ -18,7 +18,7 @@ HOOK = '''tee -a "$0" | sed 's/.*"desired":\\([0-9]*\\).*/{"replicas":\\1}/' >"$
 
 @pytest.fixture(scope="module")
 def fleet():
-    with running_fleet(3, "--scaling-interval", "1000") as fleet:
+    with running_fleet(3, "--scaling-interval", "1s") as fleet:
         yield fleet
 
 
@@ -54,24 +54,24 @@ def wait_delivered(agent, result):
 
 
 def assert_replays_exactly(fleet):
-    assert fleet.leader().regent_json("replay", "--exact")["differing"] == 0
+    assert fleet.leader().regent_json("policy", "replay", "--exact")["differing"] == 0
 
 
 def test_sizes_freeze_and_continue_from_the_live_size(fleet):
     agent, key = start_workload(fleet, "e1")
-    wait_delivered(agent, fleet.regent_json("target", "pause", "--all", "--note", "incident 42"))
+    wait_delivered(agent, fleet.regent_json("target", "override", "--all", "--note", "incident 42"))
     calls = agent.hook_calls()
     agent.observe(9)
     put(fleet, "target", key, min=6, max=20, actuator={"agent": "e1"}, settings={"progress_deadline": "1s"})
     for command in ("status",), ("explain", "target", key):
         text = fleet.regent(*command).out
-        assert "incident 42" in text and "regent target resume --all" in text, text
+        assert "incident 42" in text and "regent target release --all" in text, text
     assert re.search("Held by: +Emergency stop", text), text
     wait_until(lambda: "Emergency stop of all targets" in fleet.regent("status", "--json").out, 30,
                "the stop is among the problems, which the dashboard and notifications show")
-    assert "*/*/*/*" in fleet.regent("audit", "list").out
-    result = fleet.regent("target", "resume", key)
-    assert result.code == REFUSED and "regent target resume --all" in result.err, result
+    assert "*/*/*/*" in fleet.regent("cluster", "audit", "list").out
+    result = fleet.regent("target", "release", key)
+    assert result.code == REFUSED and "regent target release --all" in result.err, result
     status, text = http_get(fleet.leader().http, "/apis/external.metrics.k8s.io/v1beta1/"
                             "namespaces/shop/regent_desired_replicas?"
                             "labelSelector=target%3Dweb,region%3De1")
@@ -81,24 +81,24 @@ def test_sizes_freeze_and_continue_from_the_live_size(fleet):
     for process in leader, agent:
         process.kill()
         process.start()
-    wait_until(lambda: any(row.get("leases") for row in fleet.regent_json("agent", "list")
+    wait_until(lambda: any(row.get("leases") for row in fleet.regent_json("cluster", "agent", "list")
                            if row["agent"] == "e1"), 60, "the agent has its lease again")
     fleet.wait_ticks("scale", 4)
     assert agent.hook_calls() == calls
 
-    fleet.regent_json("target", "resume", "--all")
+    fleet.regent_json("target", "release", "--all")
     wait_until(lambda: agent.hook_calls() != calls, 30, "scaling continues")
     assert {call["desired"] for call in agent.hook_calls()[len(calls):]} == {9}
     assert_replays_exactly(fleet)
 
 
 def test_stop_between_two_ticks_keeps_a_smaller_size(make_fleet):
-    fleet = make_fleet(0, "--scaling-interval", "5000")
+    fleet = make_fleet(0, "--scaling-interval", "5s")
     agent, key = start_workload(fleet, "e2")
     fleet.wait_ticks("scale", 1)
-    wait_delivered(agent, fleet.regent_json("target", "pause", "--region", "e2"))
+    wait_delivered(agent, fleet.regent_json("target", "override", "--region", "e2"))
     agent.observe(3)
-    fleet.regent_json("target", "resume", "--region", "e2")
+    fleet.regent_json("target", "release", "--region", "e2")
     wait_until(lambda: show(fleet, key)["desired"] == 3, 30, "the live size is adopted")
     assert size(agent) == 3
 
@@ -107,36 +107,36 @@ def test_own_override_returns_unless_it_has_expired(fleet):
     agent, key = start_workload(fleet, "e3")
     scope = "--region", "e3", "--namespace", "shop"
     broken = write(fleet.home, "e3.observed.broken", "")
-    fleet.regent_json("target", "set", key, "7")
+    fleet.regent_json("target", "override", key, "--replicas", "7")
     wait_until(lambda: agent.hook_calls()[-1]["desired"] == 7, 30, "a scale run fails")
-    wait_delivered(agent, fleet.regent_json("target", "pause", *scope))
+    wait_delivered(agent, fleet.regent_json("target", "override", *scope))
     fleet.wait_ticks("scale", 1)
     os.remove(broken)
     assert_always(lambda: size(agent) == 4, 3, "the run is not retried")
-    fleet.regent_json("target", "resume", *scope)
+    fleet.regent_json("target", "release", *scope)
     wait_until(lambda: size(agent) == 7, 30, "the override applies")
 
-    wait_delivered(agent, fleet.regent_json("target", "pause", *scope, "--for", "3s"))
+    wait_delivered(agent, fleet.regent_json("target", "override", *scope, "--for", "3s"))
     agent.observe(12)
     wait_until(lambda: size(agent) == 7, 60, "the override returns when the stop expires")
     assert "stop" not in show(fleet, key)
 
-    fleet.regent_json("target", "pause", *scope)
-    assert "takes precedence" in fleet.regent("target", "set", key, "3", "--for", "1s").out
+    fleet.regent_json("target", "override", *scope)
+    assert "takes precedence" in fleet.regent("target", "override", key, "--replicas", "3", "--for", "1s").out
     wait_until(lambda: "override" not in show(fleet, key), 30, "the override expires")
-    fleet.regent_json("target", "resume", *scope)
+    fleet.regent_json("target", "release", *scope)
     wait_until(lambda: show(fleet, key)["desired"] == 7, 30, "the live size is adopted")
     assert 3 not in [call["desired"] for call in agent.hook_calls()]
     assert_replays_exactly(fleet)
 
 
-@pytest.mark.parametrize("override", [("pause",), ("set", "4", "--for", "3s")])
+@pytest.mark.parametrize("override", [(), ("--replicas", "4", "--for", "3s")])
 def test_pause_or_expired_count_leaves_a_manual_size(make_fleet, override):
-    fleet = make_fleet(0, "--scaling-interval", "8000")
+    fleet = make_fleet(0, "--scaling-interval", "8s")
     agent, key = start_workload(fleet, "e7")
     fleet.wait_ticks("scale", 1)
-    fleet.regent_json("target", override[0], key, *override[1:])
-    wait_delivered(agent, fleet.regent_json("target", "pause", "--all", "--for", "3s"))
+    fleet.regent_json("target", "override", key, *override)
+    wait_delivered(agent, fleet.regent_json("target", "override", "--all", "--for", "3s"))
     fleet.wait_ticks("circuit", 1)  # A run that the override started has ended.
     calls = len(agent.hook_calls())
     agent.observe(12)
@@ -146,7 +146,7 @@ def test_pause_or_expired_count_leaves_a_manual_size(make_fleet, override):
 
 
 def test_agent_that_misses_the_stop_changes_no_size(make_fleet):
-    fleet = make_fleet(0, "--scaling-interval", "1000")
+    fleet = make_fleet(0, "--scaling-interval", "1s")
     write(fleet.home, "e8.observed", '{"replicas": 4}')
     put(fleet, "target", "e8/shop/deployment/web", min=2, max=20, actuator={"agent": "e8"},
         settings={"progress_deadline": "1s"})
@@ -154,7 +154,7 @@ def test_agent_that_misses_the_stop_changes_no_size(make_fleet):
     wait_until(agent.hook_calls, 60, "the agent applies the observed size")
     for proxy in agent.proxies.values():
         proxy.blackhole()
-    fleet.regent_json("target", "pause", "--all")
+    fleet.regent_json("target", "override", "--all")
     wait_until(lambda: "receives no updates" in fleet.regent("status").out, 60,
                "status names the agent")
     calls = agent.hook_calls()
@@ -167,7 +167,7 @@ def test_all_calls_pass_and_forced_circuit_returns(fleet):
     tripped = put(fleet, "circuit", "e4/shop/circuit/search", service="search", open_duration="10m",
                   strategy="threshold")
     agent = fleet.agent("e4", "e4", hook=())
-    fleet.regent_json("circuit", "force", forced, "open")
+    fleet.regent_json("circuit", "override", forced, "open")
 
     def fail(name):
         agent.outcomes({"circuit": name, "ok": False, "duration_ms": 5, "count": 50})
@@ -175,7 +175,7 @@ def test_all_calls_pass_and_forced_circuit_returns(fleet):
     wait_until(lambda: fail("search") and fleet.regent_json("circuit", "show", tripped)["state"]
                == "open" and agent.circuit("pay").get("allow") is False, 60, "both reject calls")
 
-    wait_delivered(agent, fleet.regent_json("circuit", "force", "--all", "closed"))
+    wait_delivered(agent, fleet.regent_json("circuit", "override", "--all", "closed"))
     put(fleet, "circuit", "e4/new/circuit/later", service="later")
     wait_until(lambda: agent.circuit("later"), 30, "the agent has the new circuit")
     assert_always(lambda: all(fail(name)["allow"] for name in ("pay", "search", "later")), 4,
@@ -195,11 +195,11 @@ def test_all_calls_pass_and_forced_circuit_returns(fleet):
 
 def test_restore_keeps_stops_and_adds_those_of_the_backup(fleet, tmp_path):
     put(fleet, "target", "e5/shop/deployment/web", min=1, max=2)
-    fleet.regent_json("target", "pause", "--region", "e5")
-    assert fleet.regent("backup", str(tmp_path / "backup")).code == OK
-    fleet.regent_json("target", "resume", "--region", "e5")
-    fleet.regent_json("circuit", "force", "--region", "e5", "closed")
-    assert fleet.regent("restore", str(tmp_path / "backup"), "--yes").code == OK
+    fleet.regent_json("target", "override", "--region", "e5")
+    assert fleet.regent("cluster", "backup", str(tmp_path / "backup")).code == OK
+    fleet.regent_json("target", "release", "--region", "e5")
+    fleet.regent_json("circuit", "override", "--region", "e5", "closed")
+    assert fleet.regent("cluster", "restore", str(tmp_path / "backup"), "--yes").code == OK
     stops = fleet.regent("status", "--json").json()["stops"]
     assert {stop["key"] for stop in stops} == {"e5/*/*/*", "e5/*/circuit/*"}
 
@@ -207,7 +207,7 @@ def test_restore_keeps_stops_and_adds_those_of_the_backup(fleet, tmp_path):
 def test_mistaken_scope_is_reported(fleet):
     key = put(fleet, "target", "e6/shop/deployment/web", min=1, max=2)
     for args in (), (key, "--region", "e6"), ("--all", "--namespace", "shop"):
-        assert fleet.regent("target", "pause", *args).code == USAGE
-    assert fleet.regent("target", "pause", "--region", "typo").code == NOTFOUND
-    assert fleet.regent("circuit", "force", "--all", "open").code == REFUSED
-    assert "no object" in fleet.regent("target", "pause", "--namespace", "typo").out
+        assert fleet.regent("target", "override", *args).code == USAGE
+    assert fleet.regent("target", "override", "--region", "typo").code == NOTFOUND
+    assert fleet.regent("circuit", "override", "--all", "open").code == REFUSED
+    assert "no object" in fleet.regent("target", "override", "--namespace", "typo").out

@@ -19,7 +19,7 @@ def install_issuer(fleet, validity, *options):
     """Gives each member an intermediate CA, so that it can issue agent certificates."""
     for identifier in fleet.controllers:
         result = run_regent(
-            "pki", "issuer", os.path.join(fleet.home, "authority"),
+            "auth", "issuer", "init", os.path.join(fleet.home, "authority"),
             os.path.join(fleet.home, f"authority-member-{identifier}"), "--valid",
             validity, *options)
         assert result.code == OK, result
@@ -32,7 +32,7 @@ def fleet():
 
 
 def token(fleet, agent, *options):
-    result = fleet.regent("agent", "token", agent, *options)
+    result = fleet.regent("cluster", "agent", "token", agent, *options)
     assert result.code == OK, result
     return result.out.strip()
 
@@ -57,10 +57,10 @@ def assert_refused(agent, message):
 
 
 def test_join_token_enrolls_exactly_one_agent(fleet, tmp_path):
-    result = fleet.regent("agent", "token", "eu/n1")
-    assert result.code != OK and "regent pki issuer" in result.err
+    result = fleet.regent("cluster", "agent", "token", "eu/n1")
+    assert result.code != OK and "regent auth issuer init" in result.err
     install_issuer(fleet, "1d")
-    secret = token(fleet, "eu/n1", "--for", "10m", "--note", "new node")
+    secret = token(fleet, "eu/n1", "--valid", "10m", "--note", "new node")
     assert secret.startswith("http://127.0.0.1:")
     (tmp_path / "token").write_text(secret + "\n")
     agent = start(fleet, "n1", "--join-token-file", str(tmp_path / "token"))
@@ -75,7 +75,7 @@ def test_join_token_enrolls_exactly_one_agent(fleet, tmp_path):
     assert_refused(start(fleet, "n2", "--join-token", secret), "unknown join token")
     assert_refused(start(fleet, "n3", "--join-token", "http://127.0.0.1:1#12"),
                    "invalid token")
-    rows = fleet.regent_json("audit", "list")
+    rows = fleet.regent_json("cluster", "audit", "list")
     assert {"put_token", "use_token"} <= {row["command"] for row in rows}
     text = json.dumps(rows)
     assert "new node" in text and secret.split("#")[1][:32] not in text
@@ -139,25 +139,6 @@ def has_empty_key_identifier(path):
     return bytes.fromhex("0603551d2304023000") in ssl.PEM_cert_to_DER_cert(path.read_text())
 
 
-def add_empty_key_identifier(authority):
-    """Gives a CA the extension that earlier builds wrote. The openssl command drops an empty
-    one, so this adds it under another OID, corrects that, and signs the result."""
-    def der(tag, body):
-        size = bytes([len(body)]) if len(body) < 128 else b"\x82" + len(body).to_bytes(2, "big")
-        return bytes([tag]) + size + body
-
-    key, ca = authority / "ca-key.pem", authority / "ca.pem"
-    cert = subprocess.check_output(
-        ["openssl", "x509", "-in", ca, "-key", key, "-preserve_dates", "-outform", "DER",
-         "-extfile", "/dev/stdin"], input=b"2.5.29.99=DER:3000\n")
-    end = 8 + int.from_bytes(cert[6:8], "big")
-    signed = cert[4:end].replace(bytes.fromhex("0603551d63"), bytes.fromhex("0603551d23"))
-    algorithm = cert[end:end + 2 + cert[end + 1]]
-    signature = subprocess.check_output(["openssl", "dgst", "-sha256", "-sign", key], input=signed)
-    ca.write_text(ssl.DER_cert_to_PEM_cert(
-        der(0x30, signed + algorithm + der(0x03, b"\0" + signature))))
-
-
 def enroll(fleet, identifier, folder):
     agent = start(fleet, identifier, "--join-token", token(fleet, f"eu/{identifier}"),
                   folder=str(folder))
@@ -181,7 +162,7 @@ def test_new_token_replaces_a_revoked_certificate(fleet, tmp_path):
     restart("http://127.0.0.1:1#" + "0" * len(agent.argv[-1].split("#")[1]))
     assert "cannot enroll again" in agent.log_text()
     assert (tmp_path / "pki/key.pem").read_text() == key
-    fleet.regent_json("agent", "delete", "eu/revoked")
+    fleet.regent_json("cluster", "agent", "delete", "eu/revoked")
     restart(token(fleet, "eu/revoked"))
     assert (tmp_path / "pki/key.pem").read_text() != key
 
@@ -199,22 +180,22 @@ def test_expiry_of_the_issuer_is_reported(fleet):
 def test_expiry_of_other_certificate_files_is_reported(make_fleet, tmp_path):
     def write_ca(name, validity):
         shutil.rmtree(tmp_path / name, ignore_errors=True)
-        assert run_regent("pki", "init", str(tmp_path / name), "--valid", validity).code == OK
+        assert run_regent("auth", "ca", "init", str(tmp_path / name), "--valid", validity).code == OK
         return str(tmp_path / name)
 
     def reported():
         return set(re.findall(r"The (\S+) certificate of (\w+)", fleet.regent("status").out))
 
-    fleet = make_fleet(1, "--front-proxy", write_ca("proxy", "2s") + "/ca.pem",
+    fleet = make_fleet(1, "--front-proxy-ca-file", write_ca("proxy", "2s") + "/ca.pem",
                        "--otlp-pki", write_ca("otlp", "2s"), validity="1d")
     fleet.agent("n1", "eu", "--decision-log-pki", write_ca("log", "2s"))
-    expected = {("front-proxy", "controller"), ("otlp-pki", "controller"),
+    expected = {("front-proxy-ca-file", "controller"), ("otlp-pki", "controller"),
                 ("decision-log-pki", "agent")}
     wait_until(lambda: reported() == expected, 60, reported)
     for name in ("proxy", "otlp", "log"):
         write_ca(name, "1d")
     # Only a restart loads the front proxy's CA.
-    wait_until(lambda: reported() == {("front-proxy", "controller")}, 60, reported)
+    wait_until(lambda: reported() == {("front-proxy-ca-file", "controller")}, 60, reported)
 
 
 def test_issued_chains_pass_strict_verification(fleet, tmp_path):
@@ -223,42 +204,7 @@ def test_issued_chains_pass_strict_verification(fleet, tmp_path):
     enroll(fleet, "strict", tmp_path / "enrolled")
     names = ["member/9", "agent/eu/n9", "operator/ann"]
     for name in names:
-        assert run_regent("pki", "issue", str(home / "authority"), name, str(tmp_path / name),
+        assert run_regent("auth", "cert", "issue", str(home / "authority"), name, str(tmp_path / name),
                           "--host", "regent.example,10.0.0.1").code == OK
     assert_strictly_valid(home / "authority/ca.pem", home / "authority-member-1/issuer.pem",
                           *(tmp_path / name / "cert.pem" for name in [*names, "enrolled/pki"]))
-
-
-def test_resigned_ca_keeps_a_running_cluster_valid(make_fleet, tmp_path):
-    fleet = make_fleet(1, validity="1d")
-    controller = fleet.controllers[1]
-    authority = pathlib.Path(fleet.home, "authority")
-    member = pathlib.Path(fleet.home, "authority-member-1")
-    ca = authority / "ca.pem"
-
-    def install_ca():
-        loads = controller.log_text().count("loaded new credentials")
-        os.replace(shutil.copy(ca, member / "ca.new"), member / "ca.pem")
-        wait_until(lambda: controller.log_text().count("loaded new credentials") > loads, 30,
-                   "the controller reloads the CA")
-
-    add_empty_key_identifier(authority)
-    assert has_empty_key_identifier(ca)
-    install_issuer(fleet, "1d")
-    install_ca()
-    old_agent = enroll(fleet, "old", tmp_path / "old")
-    unused = token(fleet, "eu/late")
-
-    assert "re-signed" in run_regent("pki", "resign", str(authority)).out
-    assert_strictly_valid(ca, member / "cert.pem", member / "issuer.pem",
-                          tmp_path / "old/pki/cert.pem")
-    resigned = ca.read_text()
-    assert "nothing changed" in run_regent("pki", "resign", str(authority)).out
-    assert ca.read_text() == resigned
-    assert run_regent("pki", "resign", str(member)).code != OK
-
-    install_ca()
-    old_agent.stop()
-    wait_in_sync(old_agent.start())
-    enroll(fleet, "new", tmp_path / "new")
-    assert_refused(start(fleet, "late", "--join-token", unused), "create a new token")

@@ -61,7 +61,7 @@ def test_scale_command_is_killed_after_30_seconds_and_retried(make_fleet):
 
 
 def test_failing_policy_keeps_the_size_and_is_counted(make_fleet, tmp_path):
-    fleet = make_fleet(0, "--scaling-interval", "1000")
+    fleet = make_fleet(0, "--scaling-interval", "1s")
     c, failures = fleet.any(), 'regent_evaluation_failures_total{kind="scale",reason="error"}'
     write(str(tmp_path), "scaling.rego", "package scaling\n\ndesired_replicas := 4\n\n"
           "desired_replicas := 8 if input.labels.conflict\n")

@@ -33,10 +33,10 @@ def test_the_data_of_a_released_version_is_started_from(make_fleet, stored):
     circuit = fleet.regent_json("circuit", "show", "eu/shop/circuit/pay")
     assert circuit["state"] == "open" and circuit["override"]["note"] == "kept"
     assert fleet.regent_json("data", "show", "calendar")["document"] == [1, 2]
-    assert fleet.regent_json("role", "list")[0]["principal"] == "ann"
+    assert fleet.regent_json("auth", "role", "list")[0]["principal"] == "ann"
     assert fleet.regent_json("bundle", "show", "--region", "eu")["version"] == 1
     # The restored state accepts writes.
-    assert fleet.regent("target", "set", "eu/shop/deployment/web",
+    assert fleet.regent("target", "override", "eu/shop/deployment/web", "--replicas",
                         "4").code == OK
 
 

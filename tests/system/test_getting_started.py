@@ -261,7 +261,7 @@ def test_init_proposes_targets_that_observe_and_then_enforce(project, prometheus
     scaled = project.parent / "scaled"
     with controller(project, port) as client, running(
             project.parent, program("regent-agent"), "--config", project / "regent-agent.yaml",
-            "--controllers", f"127.0.0.1:{port}", "--http-address", "", "--scale-directory", scaled,
+            "--controllers", f"127.0.0.1:{port}", "--http-address", "", "--scale-dir", scaled,
             "--observe-command", "/bin/echo", '{"replicas": 1}'):
         def explains(name, pattern):
             wait_until(lambda: re.search(pattern, client("explain", "target", name).out), 60,
@@ -420,13 +420,13 @@ def test_bootstrapped_cluster_starts_and_enrolls_an_agent(project):
             subprocess.run([program("regentd"), "init", *config], check=True)
             stack.enter_context(running(project / host, program("regentd"), *config))
         wait_until(lambda: run_regent("cluster", "status", "-s", socket).code == OK, 90, "a quorum")
-        token = write(str(project), "token", regent("agent", "token", "eu/n1", "-s", socket).out)
+        token = write(str(project), "token", regent("cluster", "agent", "token", "eu/n1", "-s", socket).out)
         os.chmod(token, 0o600)
         stack.enter_context(running(
             project, program("regent-agent"), "--id", "n1", "--region", "eu", "--controllers",
             ",".join(hosts), "--join-token-file", token, "--data-dir", project / "n1",
             "--http-address", "", "--shm-dir", ""))
-        wait_until(lambda: "n1" in run_regent("agent", "list", "-s", socket).out, 60, "enrollment")
+        wait_until(lambda: "n1" in run_regent("cluster", "agent", "list", "-s", socket).out, 60, "enrollment")
 
 
 def test_bootstrap_writes_valid_configuration_for_remote_hosts(project):

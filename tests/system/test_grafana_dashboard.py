@@ -81,7 +81,7 @@ def prometheus_query(port, query):
 @pytest.mark.skipif(shutil.which("prometheus") is None,
                     reason="prometheus is not installed")
 def test_every_panel_query_returns_data(make_fleet, tmp_path):
-    fleet = make_fleet(0, "--scaling-interval", "1000")
+    fleet = make_fleet(0, "--scaling-interval", "1s")
     agent = fleet.agent("n1", "b1")
     agent.observe(3)
     for name, text in (("scaling.rego", POLICY), ("breaker.rego", BREAKER)):

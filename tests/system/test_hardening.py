@@ -58,12 +58,12 @@ def test_control_characters_are_escaped_in_text_json_and_errors(dev, tmp_path):
     dev.regent_json("bundle", "push", make_bundle(str(tmp_path / "a")), "--region", "eu")
     dev.regent_json("bundle", "push", make_bundle(str(tmp_path / "b"), {
         "more.rego": f"package more\n\nx := `{text}`\n"}), "--region", "eu", "--note", text)
-    for args in (["audit", "list"], ["audit", "list", "--json"], ["target", "show", text],
+    for args in (["cluster", "audit", "list"], ["cluster", "audit", "list", "--json"], ["target", "show", text],
                  ["bundle", "diff", "1", "2", "--region", "eu"], [text]):
         result = dev.regent(*args)
         assert "mark" in result.out + result.err, result
         assert not set(result.out + result.err) & set(CONTROLS), result
-    assert json.dumps(text) in json.dumps(dev.regent_json("audit", "list"))
+    assert json.dumps(text) in json.dumps(dev.regent_json("cluster", "audit", "list"))
     assert not set(dev.any().log_text()) & set(CONTROLS)
 
 

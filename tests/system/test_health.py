@@ -20,7 +20,7 @@ def test_faults_are_named_until_they_are_fixed(make_fleet, tmp_path, request):
     request.addfinalizer(prometheus.close)
     prometheus.status = 400
     prometheus.body = b'{"status":"error","errorType":"bad_data","error":"unclosed parenthesis"}'
-    fleet = make_fleet(0, "--scaling-interval", "1000", "--prometheus-url", prometheus.url[:-1])
+    fleet = make_fleet(0, "--scaling-interval", "1s", "--prometheus-url", prometheus.url[:-1])
     c = fleet.any()
     wait_until(lambda: c.status().get("health") == "healthy", 30, c.status)
 

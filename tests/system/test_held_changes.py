@@ -15,7 +15,7 @@ SPEC = {"min": 1, "max": 60, "replicas": 12,
 
 @pytest.fixture(scope="module")
 def fleet():
-    with running_fleet(0, *FAST_ELECTION, "--scaling-interval", "1000") as fleet:
+    with running_fleet(0, *FAST_ELECTION, "--scaling-interval", "1s") as fleet:
         yield fleet
 
 
@@ -79,13 +79,13 @@ def test_collapse_is_held_then_approved_and_rolled_back(fleet, tmp_path):
     assert trial["verdict"] == "failed" and trial["differences"][0]["candidate"] == "2"
     assert region.put(2, "--strict").code == REFUSED
     assert region.history() == ["active"]
-    assert_held(region.put(2, "--yes"), "12 -> 2")
+    assert_held(region.put(2), "12 -> 2")
     assert (region.show()["document"], region.show("--version", "2")["document"]) == (12, 2)
     assert fleet.regent_json("data", "list", "--region", "put")[0]["held"]["version"] == 2
     region.wait_held(1)
     wait_until(lambda: "sizes/web in region put is held" in fleet.regent("status").out, 30,
                "the status shows the hold")
-    assert region.data("approve", "--reason", "the sale is over").code == OK
+    assert region.data("approve", "--note", "the sale is over").code == OK
     region.wait_held(0)
     region.wait_desired(agent, 2)
     assert region.data("rollback").code == OK
@@ -99,7 +99,7 @@ def test_safe_change_supersedes_held_one(fleet, tmp_path):
     assert_held(region.put("many"), "expected a number")
     assert region.put(50).code == OK
     assert region.history() == ["active", "superseded", "applied"]
-    assert region.data("approve", "--reason", "late").code == NOTFOUND
+    assert region.data("approve", "--note", "late").code == NOTFOUND
 
 
 def test_collapse_in_steps_is_held(fleet, tmp_path):
@@ -113,7 +113,7 @@ def test_collapse_in_steps_is_held(fleet, tmp_path):
 def test_deletion_is_held_and_can_be_undone(fleet, tmp_path):
     region = Region(fleet, tmp_path, "delete")
     assert_held(region.data("delete"), "no result")
-    assert region.data("approve", "--reason", "obsolete").code == OK
+    assert region.data("approve", "--note", "obsolete").code == OK
     assert region.data("show").code == NOTFOUND
     assert region.data("rollback").code == OK
     assert region.show()["document"] == 12
@@ -161,7 +161,7 @@ def test_document_is_checked_against_rollout_candidate(fleet, tmp_path):
 def test_document_is_checked_against_baseline_of_watch(fleet, tmp_path):
     region = Region(fleet, tmp_path, "watched")
     assert region.push("desired_replicas := 12", "--shadow", "1h").code == OK
-    fleet.regent_json("rollout", "promote", "--region", "watched", "--reason", "the same size")
+    fleet.regent_json("rollout", "promote", "--region", "watched", "--note", "the same size")
     assert_held(region.put(2), "12 -> 2")
 
 
@@ -171,7 +171,7 @@ def test_global_document_is_checked_where_it_is_visible(fleet, tmp_path):
     result = shared.put(2)
     assert_held(result, shared.key)
     assert own.key not in result.err
-    assert shared.data("approve", "--reason", "intended").code == OK
+    assert shared.data("approve", "--note", "intended").code == OK
     assert_held(own.data("delete"), "12 -> 2")
     assert shared.data("delete", "--purge", "--approve", "cleanup").code == OK
 
@@ -179,14 +179,14 @@ def test_global_document_is_checked_where_it_is_visible(fleet, tmp_path):
 def test_polled_collapse_is_held_and_rollback_lasts(fleet, source, tmp_path):
     region = Region(fleet, tmp_path, "poll")
     source.body = b"3"
-    assert region.data("source set", source.url, "--every", "5s").code == OK
+    assert region.data("source set", source.url, "--interval", "5s").code == OK
     region.wait_held(1)
     source.body = b"2"
     wait_until(lambda: "12 -> 2" in region.show()["held"]["reason"], 60, "the next poll is held")
     for seen in ((), ("--version", "2")):
-        assert "--version 3" in region.data("approve", "--reason", "r", *seen).err
+        assert "--version 3" in region.data("approve", "--note", "r", *seen).err
     assert region.show()["document"] == 12
-    assert region.data("approve", "--reason", "r", "--version", "3").code == OK
+    assert region.data("approve", "--note", "r", "--version", "3").code == OK
     assert region.data("rollback").code == OK
     before = source.n_requests
     wait_until(lambda: source.n_requests >= before + 1, 60, "the same content is polled")
@@ -218,8 +218,8 @@ def test_backup_keeps_versions_and_holds(fleet, tmp_path):
     assert region.put(13).code == OK
     assert_held(region.put(2), "13 -> 2")
     file = str(tmp_path / "state.backup")
-    fleet.regent_json("backup", file)
+    fleet.regent_json("cluster", "backup", file)
     assert region.data("delete", "--purge", "--approve", "test").code == OK
-    fleet.regent_json("restore", file, "--yes")
+    fleet.regent_json("cluster", "restore", file, "--yes")
     assert region.history() == ["held", "active", "applied"]
     assert [region.show("--version", n)["document"] for n in "123"] == [12, 13, 2]

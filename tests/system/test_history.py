@@ -29,7 +29,7 @@ settings: {scale_down: {stabilization: 0}}
 
 def count_replayed(controller):
     """Replays all decisions, asserts that none differs, and returns their number."""
-    result = controller.regent_json("replay", "--exact")
+    result = controller.regent_json("policy", "replay", "--exact")
     assert result["differing"] == result["other_versions"] == 0, result
     assert result["unknown"] == 0, result["error"]
     return result["decisions"]
@@ -37,7 +37,7 @@ def count_replayed(controller):
 
 @pytest.fixture(scope="module")
 def fleet(tmp_path_factory):
-    with running_fleet(3, "--scaling-interval", "1000") as started:
+    with running_fleet(3, "--scaling-interval", "1s") as started:
         bundle = make_bundle(str(tmp_path_factory.mktemp("bundle")),
                              {"scaling/scaling.rego": OSCILLATING_POLICY})
         os.remove(os.path.join(bundle, "scaling", "scaling_test.rego"))
@@ -77,14 +77,14 @@ def test_exact_replay_matches_after_snapshots(make_fleet, tmp_path):
     """A returning member gets a snapshot, whose decisions have no input recordings. A document
     changes constantly and is replaced before the decision that used it is stored.
     """
-    fleet = make_fleet(3, "--scaling-interval", "1000", "--snapshot-entries", "128")
+    fleet = make_fleet(3, "--scaling-interval", "1s", "--snapshot-entries", "128")
     write(str(tmp_path), "scaling.rego", OSCILLATING_POLICY)
     fleet.regent_json("bundle", "push", str(tmp_path), "--region", "eu")
     fleet.regent_json("target", "put", WEB, "-", stdin=SPEC)
 
     def decisions():
         fleet.regent_json("data", "put", "time", "-", stdin=str(time.time()))
-        return fleet.leader().regent_json("replay", "--exact")["decisions"]
+        return fleet.leader().regent_json("policy", "replay", "--exact")["decisions"]
     wait_until(decisions, 60, "a decision is recorded")
     for member in fleet.controllers.values():
         member.kill()
@@ -100,12 +100,12 @@ def test_exact_replay_matches_after_snapshots(make_fleet, tmp_path):
                    "the member installs a snapshot")
     fleet.wait_converged()
     for member in fleet.controllers.values():
-        assert member.regent_json("replay", "--exact", "--stale")["unknown"] > 0
+        assert member.regent_json("policy", "replay", "--exact", "--stale")["unknown"] > 0
         assert count_replayed(member) > before
 
 
 def test_exact_replay_finds_documents_after_kill(make_fleet, tmp_path):
-    fleet = make_fleet(1, "--scaling-interval", "1000")
+    fleet = make_fleet(1, "--scaling-interval", "1s")
     member = fleet.any()
     write(str(tmp_path), "scaling.rego", OSCILLATING_POLICY)
     fleet.regent_json("bundle", "push", str(tmp_path), "--region", "eu")
@@ -127,7 +127,7 @@ def test_exact_replay_finds_documents_after_kill(make_fleet, tmp_path):
 
 def test_member_stores_the_documents_that_its_shutdown_left(make_fleet, tmp_path):
     """The documents are replaced while the member is down, so only its own state has them."""
-    fleet = make_fleet(3, "--scaling-interval", "1000")
+    fleet = make_fleet(3, "--scaling-interval", "1s")
     write(str(tmp_path), "scaling.rego", OSCILLATING_POLICY)
     fleet.regent_json("bundle", "push", str(tmp_path), "--region", "eu")
     fleet.regent_json("data", "put", "color", "-", stdin='"red"')
@@ -143,26 +143,26 @@ def test_member_stores_the_documents_that_its_shutdown_left(make_fleet, tmp_path
     member.start()
     assert {path: path.read_bytes() for path in blobs} == blobs
     fleet.wait_converged()
-    assert member.regent_json("replay", "--exact", "--stale")["unknown"] == 0
+    assert member.regent_json("policy", "replay", "--exact", "--stale")["unknown"] == 0
 
 
 def test_history_command_supports_all_formats(fleet):
     # If the first decision was the peak, the next change is a scale-in, which needs metrics.
     wait_until(lambda: report_calls(fleet) and len(fleet.any().regent(
-        "history", "target", WEB, "-o", "csv").out.splitlines()) > 2, 120, "a second change")
-    result = fleet.any().regent("history", "target", WEB)
+        "target", "history", WEB, "-o", "csv").out.splitlines()) > 2, 120, "a second change")
+    result = fleet.any().regent("target", "history", WEB)
     assert "REASON" in result.out.splitlines()[0], result
-    end = fleet.any().regent("history", "target", WEB.rpartition("/")[2])
+    end = fleet.any().regent("target", "history", WEB.rpartition("/")[2])
     assert end.code == OK and "BEFORE" in end.out, end
-    result = fleet.any().regent("history", "target", WEB, "-o", "csv")
+    result = fleet.any().regent("target", "history", WEB, "-o", "csv")
     rows = list(csv.DictReader(io.StringIO(result.out)))
     assert len(rows) >= 2 and all(row["before"] != row["after"] for row in rows)
     assert [row["after"] for row in rows[:-1]] == [row["before"] for row in rows[1:]]
-    result = fleet.any().regent("history", "target", WEB, "-o", "json")
+    result = fleet.any().regent("target", "history", WEB, "--json")
     assert json.loads(result.out.splitlines()[0])["key"] == WEB
-    result = fleet.any().regent("history", "target", WEB, "-o", "svg")
+    result = fleet.any().regent("target", "history", WEB, "-o", "svg")
     assert ElementTree.fromstring(result.out).tag.endswith("svg"), result
-    result = fleet.any().regent("history", "circuit", PAY + "s")
+    result = fleet.any().regent("circuit", "history", PAY + "s")
     assert result.code == 66 and PAY in result.err, result
 
 
@@ -174,7 +174,7 @@ def test_dashboard_history_covers_a_week(fleet):
     assert status == 200 and now - history["from"] >= 7 * 86400 - 9, history
     # The history also covers the time before this member became leader.
     first = history["from"] + history["steps"][0][0]
-    decisions = leader.regent("history", "target", WEB, "--json").lines()
+    decisions = leader.regent("target", "history", WEB, "--json").lines()
     assert first <= min(row["time"] for row in decisions) // 10**9
 
 
@@ -202,15 +202,15 @@ def test_backtest_reports_candidate_results(fleet, tmp_path):
     os.remove(os.path.join(bundle, "scaling", "scaling_test.rego"))
     with open(os.path.join(SOURCE, "src/docs/guides/policies.md"),
               encoding="utf-8") as file:
-        lines = re.findall(r"^regent (replay policy .*?)(?:  +#.*)?$",
+        lines = re.findall(r"^regent (policy replay policy .*?)(?:  +#.*)?$",
                            file.read(), re.M)
     table, page, fail_if = [
-        shlex.split(re.sub(r" >\S+$", "", line.replace("policy", bundle, 1)))
+        shlex.split(re.sub(r" >\S+$", "", line.replace("replay policy", f"replay {bundle}")))
         for line in lines]
 
     def replayed():
         assert report_calls(fleet)
-        output = fleet.any().regent(*table, "-o", "json")
+        output = fleet.any().regent(*table, "--json")
         return json.loads(output.out) if output.code == 0 else None
 
     result = wait_until(lambda: (r := replayed()) and r["targets"][0]["differences"] and r,
@@ -223,10 +223,10 @@ def test_backtest_reports_candidate_results(fleet, tmp_path):
     assert output.out.count("<svg") == 1 and output.out.startswith("<!DOCTYPE html>")
     output = fleet.any().regent(*fail_if)
     assert output.code == 3 and "condition is true" in output.err, output
-    output = fleet.any().regent("replay", "1", "--region", "eu", "--fail-if",
+    output = fleet.any().regent("policy", "replay", "1", "--region", "eu", "--fail-if",
                                 "reversal > 5")
     assert output.code == 64 and "unknown name reversal" in output.err, output
-    unchanged = fleet.any().regent_json("replay", "1", "--region", "eu")
+    unchanged = fleet.any().regent_json("policy", "replay", "1", "--region", "eu")
     assert unchanged["baseline"] == unchanged["candidate"], unchanged
     pushed = fleet.regent_json("bundle", "push", bundle, "--region", "eu",
                                "--no-activate")
@@ -234,9 +234,6 @@ def test_backtest_reports_candidate_results(fleet, tmp_path):
                                 "--region", "eu")
     assert "+desired_replicas := 9" in output.out, output
     assert "1 of 1 targets would have had different" in output.out, output
-    output = fleet.any().regent("bundle", "diff", "1", str(pushed["version"]),
-                                "--region", "eu", "--text")
-    assert output.out.endswith("+desired_replicas := 9\n"), output
     # A target has the same result alone as together with others.
     fleet.regent_json("target", "put", "eu/shop/deployment/more", "-", stdin=SPEC)
     rows = {row["key"]: row for row in fleet.any().regent_json(*table)["targets"]}
@@ -264,7 +261,7 @@ def with_baseline(backup, baseline):
 
 def test_target_far_from_baseline_is_flagged_as_anomaly(make_fleet, tmp_path):
     """A patched backup supplies a baseline of 4 replicas for every hour."""
-    fleet, file = make_fleet(0, "--scaling-interval", "1000"), tmp_path / "b"
+    fleet, file = make_fleet(0, "--scaling-interval", "1s"), tmp_path / "b"
     bundle = make_bundle(str(tmp_path / "bundle"), {
         "scaling/scaling.rego": "package scaling\ndesired_replicas := 20\n"})
     os.remove(os.path.join(bundle, "scaling", "scaling_test.rego"))
@@ -273,12 +270,12 @@ def test_target_far_from_baseline_is_flagged_as_anomaly(make_fleet, tmp_path):
                       stdin="min: 1\nmax: 50\nreplicas: 20\n")
     wait_until(lambda: "baseline" in fleet.regent_json("target", "show", WEB), 30,
                "the target has a baseline")
-    fleet.regent_json("backup", str(file))
+    fleet.regent_json("cluster", "backup", str(file))
     assert "unusual" not in fleet.regent("status").out
     file.write_bytes(with_baseline(file.read_bytes(), "7%%" + "%%" * 169))
     # An existing target would keep its own baseline.
     assert fleet.regent("target", "delete", WEB).code == OK
-    assert fleet.regent("restore", str(file)).code == OK
+    assert fleet.regent("cluster", "restore", str(file)).code == OK
     wait_until(lambda: "unusual desired count of 20 replicas" in
                fleet.regent("status").out, 30, "status shows the anomaly")
     baseline_text = "about 4 at this hour of the last 7 days"
@@ -291,4 +288,4 @@ def test_target_far_from_baseline_is_flagged_as_anomaly(make_fleet, tmp_path):
     assert fleet.regent_json("target", "show", WEB)["status"]["anomaly"] in baseline_text
     assert f'regent_target_anomaly{{target="{WEB}"}} 1\n' in \
         http_get(fleet.any().http, "/metrics")[1]
-    assert fleet.any().regent_json("replay", "--exact")["differing"] == 0
+    assert fleet.any().regent_json("policy", "replay", "--exact")["differing"] == 0

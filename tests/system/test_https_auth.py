@@ -183,7 +183,7 @@ def test_client_certificates_map_to_roles(fleet, listeners):
     status, text, _ = controller.request("/metrics", pki=foreign)
     assert status == 401 and "certificate verification failed" in text
     assert controller.status("/metrics", pki=ann) == 401  # ann has no role yet.
-    fleet.regent_json("role", "grant", "ann", "viewer")
+    fleet.regent_json("auth", "role", "grant", "ann", "viewer")
     assert controller.status("/metrics", pki=ann) == 200
     assert controller.status("/metrics",
                              pki=fleet.issue("agent/eu/n1")) == 401
@@ -210,10 +210,10 @@ def test_document_writes_require_author_role(fleet, listeners):
     args = {"path": "/v1/data/external/staff?region=eu", "method": "PUT",
             "body": '["ann"]'}
     assert controller.status(pki=bob, **args) == 401
-    fleet.regent_json("role", "grant", "bob", "viewer", "--region", "eu")
+    fleet.regent_json("auth", "role", "grant", "bob", "viewer", "--region", "eu")
     status, text, _ = controller.request(pki=bob, **args)
     assert status == 401 and "requires the role author in region eu" in text
-    fleet.regent_json("role", "grant", "bob", "author", "--region", "eu")
+    fleet.regent_json("auth", "role", "grant", "bob", "author", "--region", "eu")
     headers = {"If-None-Match": "*"}
     assert controller.status(pki=bob, **args, **headers) == 204
     assert controller.status(pki=bob, **args, **headers) == 304
@@ -237,7 +237,7 @@ def test_reads_require_role_in_region(fleet, listeners, tmp_path):
         assert status == 401, (url, text)
         assert controller.status(url) == 401
     assert controller.status("/", body="{}") == 401
-    fleet.regent_json("role", "grant", "cleo", "viewer", "--region", "eu")
+    fleet.regent_json("auth", "role", "grant", "cleo", "viewer", "--region", "eu")
     assert json.loads(controller.request(at + "eu", pki=cleo)[1])["result"] == 1
     status, text, _ = controller.request(at + "us", pki=cleo)
     assert status == 401 and "no role in region us" in text
@@ -259,7 +259,7 @@ def test_dashboard_api_enforces_roles(fleet, listeners):
     for region in ("eu", "us"):
         fleet.regent_json("target", "put", f"{region}/shop/deployment/web", "-",
                           stdin="min: 2\nmax: 9\n")
-    fleet.regent_json("role", "grant", "dan", "operator", "--region", "eu")
+    fleet.regent_json("auth", "role", "grant", "dan", "operator", "--region", "eu")
 
     def get(path, **credentials):
         status, text, _ = controller.request("/v1/regent/" + path, **credentials)
@@ -282,7 +282,7 @@ def test_dashboard_api_enforces_roles(fleet, listeners):
     assert act("eu", **{**same_origin, "Sec-Fetch-Site": "cross-site"})[0] == 403
     assert "role operator in region us" in act("us", **same_origin)[1]
     assert act("eu", **same_origin)[0] == 200
-    newest = [row for row in fleet.regent_json("audit", "list")
+    newest = [row for row in fleet.regent_json("cluster", "audit", "list")
               if row.get("command") == "pin_target"][0]
     assert (newest["user"], newest["note"]) == ("dan", "a sale")
     # An operator may abort a rollout, of which there is none, but not advance one.

@@ -14,8 +14,8 @@ from fleet import OK, FAST_ELECTION, assert_always, skewed_clock, wait_until, wr
 
 # The hook timeout is short, so that a successor does not wait long for a hung hook, but
 # long enough that a busy machine does not kill and restart a hook.
-FAST_OPTIONS = (*FAST_ELECTION, "--scaling-interval", "1000")
-HOOK = ("--hook-timeout", "3000")
+FAST_OPTIONS = (*FAST_ELECTION, "--scaling-interval", "1s")
+HOOK = ("--hook-timeout", "3s")
 KEY = "{}/shop/deployment/web"
 
 
@@ -49,7 +49,7 @@ def put(fleet, region, size):
 
 
 def resize(fleet, region, size):
-    return fleet.regent_json("target", "set", KEY.format(region), str(size))
+    return fleet.regent_json("target", "override", KEY.format(region), "--replicas", str(size))
 
 
 def row(fleet, region):
@@ -97,10 +97,10 @@ def test_only_lease_holder_actuates(fleet):
     # A live holder keeps its lease.
     time.sleep(2)
     assert row(fleet, "l1")["lease"]["token"] == token
-    rows = fleet.regent_json("agent", "list")
+    rows = fleet.regent_json("cluster", "agent", "list")
     current = {a["agent"]: a for a in rows}
     assert current[agents[0].id]["labels"] == {"role": "scaler"}
-    wait_until(lambda: {a["agent"]: a for a in fleet.regent_json("agent", "list")}
+    wait_until(lambda: {a["agent"]: a for a in fleet.regent_json("cluster", "agent", "list")}
                [holder(fleet, "l1")].get("leases") == 1, 20, "agent list shows the lease")
     text = fleet.regent("explain", "target", KEY.format("l1")).out
     assert f"lease: held by {holder(fleet, 'l1')}, granted at revision {token}" in text, text
@@ -111,7 +111,7 @@ def resize_each(fleet, region, sizes):
     for size in sizes:
         def try_resize(size=size):
             return fleet.any().regent(
-                "target", "set", KEY.format(region), str(size),
+                "target", "override", KEY.format(region), "--replicas", str(size),
                 timeout="10s").code == OK
         wait_until(try_resize, 40, "the override is accepted")
 
@@ -320,7 +320,7 @@ class Platform:
 
 
 def test_former_actuator_that_is_cut_off_stops_scaling(make_fleet):
-    fleet = make_fleet(0, "--scaling-interval", "1000")
+    fleet = make_fleet(0, "--scaling-interval", "1s")
     platform = Platform(fleet)
     old = platform.agent("n1", proxied=True)
     platform.agent("n2")
@@ -360,7 +360,7 @@ def test_fencing_token_increases_after_state_is_lost(make_fleet, tmp_path):
         platform.agent(agent_id)
     platform.put("n1", min=3)
     platform.wait_run("n1", 3)
-    assert fleet.regent("backup", backup).code == OK
+    assert fleet.regent("cluster", "backup", backup).code == OK
     for size in range(4, 30):  # The revisions of the move are far beyond the backup.
         platform.put("n2", min=3, max=size)
     # The former actuator reports that it has stopped, so its lease need not expire.
@@ -372,7 +372,7 @@ def test_fencing_token_increases_after_state_is_lost(make_fleet, tmp_path):
     shutil.rmtree(controller.folder)
     controller.init()
     fleet.start()
-    assert fleet.regent("restore", backup, "--yes").code == OK
+    assert fleet.regent("cluster", "restore", backup, "--yes").code == OK
     before = platform.tokens()
     resize(fleet, "eu", 7)
     platform.wait_run("n1", 7)
@@ -416,8 +416,8 @@ def test_fencing_token_increases_after_a_clock_is_set_back(make_fleet, tmp_path)
                    capture_output=True, timeout=60)
     survivor.start()
     fleet.leader()
-    fleet.regent_json("backup", backup)
+    fleet.regent_json("cluster", "backup", backup)
     scale_with_new_agent(5)
     restart({}, erase=True)
-    assert fleet.regent("restore", backup, "--yes").code == OK
+    assert fleet.regent("cluster", "restore", backup, "--yes").code == OK
     scale_with_new_agent(6)

@@ -72,7 +72,7 @@ def test_allowed_call_reports_its_outcome(agent):
 
 
 def test_override_reaches_application_through_shared_memory(fleet, agent):
-    fleet.regent_json("circuit", "force", KEY, "open")
+    fleet.regent_json("circuit", "override", KEY, "open")
     denied = wait_until(lambda: (d := circuit_exec(agent, "true")).returncode == EXIT_DENIED
                         and d, 20, "the call is denied")
     assert "forced open" in denied.stderr

@@ -69,7 +69,7 @@ def test_untrusted_peer_is_rejected(fleet):
     foreign = fleet.issue("member/2", authority="theirs")
     assert tls_exchange(port, client(foreign)) in ("TLSV1_ALERT_UNKNOWN_CA",
                                                    "TLSV1_ALERT_DECRYPT_ERROR")
-    seconds = int(5 * SLOW)  # `pki issue` rejects a certificate that has already expired.
+    seconds = int(5 * SLOW)  # `auth cert issue` rejects a certificate that has already expired.
     expired = fleet.issue("operator/late", f"{seconds}s")
     time.sleep(seconds + 1)
     assert tls_exchange(port, client(expired)) == "SSLV3_ALERT_CERTIFICATE_EXPIRED"

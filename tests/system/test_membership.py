@@ -57,8 +57,8 @@ def test_membership_changes_keep_cluster_available(make_fleet):
     # A new member joins as a spare, catches up and becomes a voter.
     four = new_member(fleet, 4)
     address = f"127.0.0.1:{four.peer_port}"
-    two.regent_json("cluster", "add", "4", address, "--note", "more")
-    two.regent_json("cluster", "add", "4", address)  # Adding it again is idempotent.
+    two.regent_json("cluster", "member", "add", "4", address, "--note", "more")
+    two.regent_json("cluster", "member", "add", "4", address)  # Adding it again is idempotent.
     _, rows = status(one)
     assert rows[4]["membership"] == "spare", rows
     fleet.controllers[4] = four.start()
@@ -68,7 +68,7 @@ def test_membership_changes_keep_cluster_available(make_fleet):
     assert_agent_syncs(fleet, four)  # It has the same cluster ID.
 
     # The leader removes itself: it transfers leadership and then exits.
-    one.regent_json("cluster", "remove", "1")
+    one.regent_json("cluster", "member", "remove", "1")
     wait_until(lambda: not one.is_running(), 30, "the removed member exits")
     one.wait_log("removed from the cluster")
     completed = subprocess.run(one.argv, capture_output=True, text=True,
@@ -80,9 +80,9 @@ def test_membership_changes_keep_cluster_available(make_fleet):
     three.kill()
     wait_until(lambda: status(two)[1][3]["role"] == "unreachable", 30,
                "member 3 is unreachable")
-    result = two.regent("cluster", "remove", "4")
+    result = two.regent("cluster", "member", "remove", "4")
     assert result.code != OK and "only 1 of 2" in result.err, result
-    events = [row.get("event") for row in two.regent_json("audit", "list")]
+    events = [row.get("event") for row in two.regent_json("cluster", "audit", "list")]
     assert {"member", "member-added", "member-removed"} <= set(events), events
 
     # After the quorum is lost, the last member recovers and another one rejoins it.
@@ -96,6 +96,6 @@ def test_membership_changes_keep_cluster_available(make_fleet):
     four.start(wait=False)
     wait_until(lambda: four.is_running() and "votes again" in four.log_text(), 60,
                "member 4 catches up without member 3")
-    two.regent_json("cluster", "remove", "3")
+    two.regent_json("cluster", "member", "remove", "3")
     wait_until(lambda: is_cluster_healthy(two, 2, 4), 60, "two members vote")
     del fleet.controllers[1], fleet.controllers[3]

@@ -29,7 +29,7 @@ took_seconds_count %(all)d
 @pytest.fixture(name="web")
 def fleet_with_target(make_fleet, tmp_path):
     """Returns a fleet whose target scales on queue depth."""
-    fleet = make_fleet(0, "--scaling-interval", "1000")
+    fleet = make_fleet(0, "--scaling-interval", "1s")
     write(str(tmp_path), "scaling.rego", "package scaling\n\n"
           "import rego.v1\n\ndefault desired_replicas := 1\n\n"
           "desired_replicas := input.metrics.depth / 6\n")

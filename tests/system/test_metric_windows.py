@@ -12,7 +12,7 @@ import wire
 from agent_client import Client
 from fleet import OK, HttpServer, run_regent, wait_until, write
 
-FAST_OPTIONS = ("--scaling-interval", "1000", "--election-timeout", "500")
+FAST_OPTIONS = ("--scaling-interval", "1s", "--election-timeout", "500ms")
 KEY = "eu/shop/deployment/web"
 
 
@@ -140,21 +140,21 @@ def test_agent_clock_skew_is_reported(dev):
     fleet_row = {}
 
     def row():
-        rows = [r for r in dev.regent_json("agent", "list")
+        rows = [r for r in dev.regent_json("cluster", "agent", "list")
                 if r["agent"] == "slow-clock"]
         fleet_row.update(rows[0] if rows else {})
         return fleet_row.get("liveness", {}).get("skew_s", 0) == 40
 
     agent = dev.agent("slow-clock", "eu")
     wait_until(lambda: any(r["agent"] == "slow-clock"
-                           for r in dev.regent_json("agent", "list")), 30,
+                           for r in dev.regent_json("cluster", "agent", "list")), 30,
                "the agent is registered")
     agent.kill()
     with Reporter(controller, "slow-clock", ahead_s=40):
         wait_until(row, 30, "agent list shows the clock skew")
         wait_until(lambda: controller.metric("regent_agents_skewed") == 1, 30,
                    "regent_agents_skewed is 1")
-        listed = run_regent("agent", "list", "--socket", controller.socket)
+        listed = run_regent("cluster", "agent", "list", "--socket", controller.socket)
         assert "CLOCK_SKEW_S" in listed.out and "40" in listed.out, listed
     controller.wait_log("skew_s=40 direction=ahead")
 
@@ -178,7 +178,7 @@ def test_report_from_unauthorized_agent_is_rejected(dev):
 
 def test_statsd_gauge_is_summed_across_agents(make_fleet, tmp_path):
     """Follows statsd datagrams from two agents to the policy input and the target's size."""
-    fleet = make_fleet(0, "--scaling-interval", "1000")
+    fleet = make_fleet(0, "--scaling-interval", "1s")
     key = "eu/shop/deployment/mailer"
     write(str(tmp_path), "scaling.rego", "package scaling\n\n"
           "import rego.v1\n\ndefault desired_replicas := 1\n\n"
@@ -219,7 +219,7 @@ def test_statsd_gauge_is_summed_across_agents(make_fleet, tmp_path):
 
 def test_failed_scrape_is_shown_and_blocks_scale_in(make_fleet, tmp_path):
     """The scrape of the calls fails, while statsd still delivers the CPU utilization."""
-    fleet = make_fleet(0, "--scaling-interval", "1000")
+    fleet = make_fleet(0, "--scaling-interval", "1s")
     write(str(tmp_path), "scaling.rego", "package scaling\n\n"
           "desired_replicas := ceil(input.metrics.cpu_avg * 10)\n")
     assert fleet.regent("bundle", "push", str(tmp_path), "--region", "eu").code == OK
@@ -261,5 +261,5 @@ def test_failed_scrape_is_shown_and_blocks_scale_in(make_fleet, tmp_path):
         wait_for(0.15, "6 -> 2")
     finally:
         exporter.close()
-    replayed = fleet.leader().regent_json("replay", "--exact")
+    replayed = fleet.leader().regent_json("policy", "replay", "--exact")
     assert replayed["decisions"] > 0 and replayed["differing"] == 0, replayed

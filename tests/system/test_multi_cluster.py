@@ -30,11 +30,11 @@ class Deployment:
         self.folder = str(folder)
         self.env = {"REGENT_CONTEXTS": str(folder / "contexts.yaml"), "REGENT_SOCKET": "",
                     "REGENT_SERVER": "", "REGENT_CONTEXT": ""}
-        self.ok("context", "set", "a", "--socket", self.a.socket, "--regions", "eu,uk")
-        self.ok("context", "set", "b", "--socket", self.b.socket, "--regions", "us")
+        self.ok("auth", "context", "set", "a", "--socket", self.a.socket, "--regions", "eu,uk")
+        self.ok("auth", "context", "set", "b", "--socket", self.b.socket, "--regions", "us")
 
     def __call__(self, *args, stdin=None, **env):
-        timeout = () if args[0] == "context" else ("--timeout", f"{30 * SLOW:.0f}s")
+        timeout = () if args[:2] == ("auth", "context") else ("--timeout", f"{30 * SLOW:.0f}s")
         return run_regent(*args, *timeout, env={**self.env, **env}, stdin=stdin)
 
     def ok(self, *args, **more):
@@ -43,7 +43,7 @@ class Deployment:
         return result
 
     def set_first_down(self, down):
-        self.ok("context", "set", "a", "--socket", "/no/such" if down else self.a.socket)
+        self.ok("auth", "context", "set", "a", "--socket", "/no/such" if down else self.a.socket)
 
     def apply(self, keys, *args):
         return self("apply", "-f", "-", "--name", "git", "--create-region", *args,
@@ -70,7 +70,7 @@ def regent(controllers, tmp_path):
 
 
 def test_command_goes_to_the_cluster_of_its_region(regent):
-    regent.ok("context", "use", "a")
+    regent.ok("auth", "context", "use", "a")
     for key in EU, US:
         regent.ok("target", "put", key, "-", "--create-region", stdin=json.dumps(SPEC))
     assert regent.keys() == [[EU], [US]]
@@ -81,7 +81,7 @@ def test_command_goes_to_the_cluster_of_its_region(regent):
     assert regent.ok("target", "show", US, "--json").json()["key"] == US
     assert [row["key"] for row in regent.ok("target", "list", "-r", "us", "-j").json()] == [US]
     regent.ok("decisions", "--target", US)
-    regent.ok("region", "set", "us", "--staging", "off")
+    regent.ok("cluster", "region", "set", "us", "--staging", "off")
     result = regent("status")
     assert result.code == UNREACHABLE and "Connected to member" in result.out, result
 
@@ -98,8 +98,8 @@ def test_ambiguous_cluster_is_refused(regent):
             (regent.apply([EU, US], "--context", "a"), "a does not list region us"),
             (regent.apply([EU, "ap/shop/deployment/web"]), "no context lists region ap"),
             (regent("data", "put", "limits", "-", stdin="{}"), "--context NAME"),
-            (regent("target", "pause", "web"), "complete key"),
-            (regent("context", "set", "b", "--regions", "us,uk"), "both list region uk")):
+            (regent("target", "override", "web"), "complete key"),
+            (regent("auth", "context", "set", "b", "--regions", "us,uk"), "both list region uk")):
         assert result.code == USAGE and text in result.err, result
     with open(regent.env["REGENT_CONTEXTS"], "a") as file:
         file.write("  c: {socket: /no/such, regions: [us]}\n")
@@ -109,9 +109,9 @@ def test_ambiguous_cluster_is_refused(regent):
 
 
 def test_context_without_regions_stays_apart(regent):
-    regent.ok("context", "set", "test", "--socket", regent.a.socket)
+    regent.ok("auth", "context", "set", "test", "--socket", regent.a.socket)
     assert [row["context"] for row in regent("status", "--json").json()] == ["a", "b"]
-    regent.ok("context", "use", "test")
+    regent.ok("auth", "context", "use", "test")
     assert regent.apply([US]).code == OK
     assert regent.keys() == [[US], []]
     assert "context" not in regent("status", "--json").json()
@@ -129,11 +129,11 @@ def test_apply_prunes_only_its_clusters_and_regions(regent):
     regent.set_first_down(False)
     assert regent.apply([EU, UK, US], "--prune").code == OK
     assert regent.keys() == [[EU, UK], [US]]
-    regent.ok("context", "set", "a", "--regions", "eu")
+    regent.ok("auth", "context", "set", "a", "--regions", "eu")
     assert regent.apply([EU], "--prune").code == OK
     assert regent.apply([], "--prune").code == USAGE
     assert regent.keys() == [[EU, UK], [US]]
-    regent.ok("context", "set", "a", "--regions", "eu,uk")
+    regent.ok("auth", "context", "set", "a", "--regions", "eu,uk")
     assert regent.apply([EU, US], "--prune").code == OK
     assert regent.apply([], "--prune", "--context", "b").code == OK
     assert regent.keys() == [[EU], []]
@@ -165,12 +165,12 @@ def test_default_bundle_reaches_all_clusters_or_none(regent):
 
 
 @pytest.mark.parametrize("start, end, read", [
-    (("target", "pause", "--all"), ("target", "resume", "--all"),
+    (("target", "override", "--all"), ("target", "release", "--all"),
      lambda c: c.status().get("stops")),
-    (("circuit", "force", "closed", "--all"), ("circuit", "release", "--all"),
+    (("circuit", "override", "closed", "--all"), ("circuit", "release", "--all"),
      lambda c: c.status().get("stops")),
-    (("role", "grant", "ann", "viewer"), ("role", "revoke", "ann"),
-     lambda c: c.regent_json("role", "list"))])
+    (("auth", "role", "grant", "ann", "viewer"), ("auth", "role", "revoke", "ann"),
+     lambda c: c.regent_json("auth", "role", "list"))])
 def test_change_of_all_regions_passes_a_cluster_that_is_down(regent, start, end, read):
     for command, partly, fully in (start, [False, True], True), (end, [True, False], False):
         regent.set_first_down(True)
@@ -183,20 +183,25 @@ def test_change_of_all_regions_passes_a_cluster_that_is_down(regent, start, end,
         assert [bool(read(c)) for c in (regent.a, regent.b)] == [fully, fully]
 
 
-def test_stop_of_one_cluster_names_the_others(regent):
+def test_stop_of_one_cluster_fails_unless_a_flag_selects_it(regent):
     for name, value in ("REGENT_SOCKET", f"/.{regent.a.socket}"), ("REGENT_CONTEXT", "a"):
-        for command in "target pause", "target resume", "circuit force closed", "circuit release":
-            result = regent.ok(*command.split(), "--all", **{name: value})
+        for command in ("target override", "target release", "circuit override closed",
+                        "circuit release"):
+            result = regent(*command.split(), "--all", **{name: value})
+            assert result.code == FAILED, result
             assert f"not sent to b, because {name} selects" in result.err, result
-    for command in "pause", "resume":
-        result = regent.ok("target", command, "--all", "--context", "all", REGENT_CONTEXT="a")
-        assert "not sent" not in result.err, result
+            assert bool(regent.a.status().get("stops")) == ("override" in command)
+    for context in "a", "all":
+        for command in "override", "release":
+            result = regent.ok("target", command, "--all", "--context", context,
+                               REGENT_CONTEXT="a")
+            assert ("warning: not sent to b" in result.err) == (context == "a"), result
 
 
 def test_hung_cluster_does_not_hold_up_a_stop(regent):
     """A cluster counts as hung after a tenth of the timeout, which b must not reach."""
     regent.a.send(signal.SIGSTOP)
-    with subprocess.Popen([program("regent"), "target", "pause", "--all", "--timeout", "150s"],
+    with subprocess.Popen([program("regent"), "target", "override", "--all", "--timeout", "150s"],
                           env={**os.environ, **regent.env}, stdin=subprocess.DEVNULL,
                           stdout=subprocess.DEVNULL) as command:
         try:
@@ -205,18 +210,18 @@ def test_hung_cluster_does_not_hold_up_a_stop(regent):
             regent.a.send(signal.SIGCONT)
     assert command.returncode == OK
     wait_until(lambda: regent.a.status().get("stops"), 60, "a has stopped")
-    regent.ok("target", "resume", "--all")
+    regent.ok("target", "release", "--all")
 
 
 def test_token_of_one_cluster_is_not_offered_to_another(regent):
     """A client that accepts its credentials goes on to connect, and finds the port closed."""
     authority, trust = f"{regent.folder}/authority", f"{regent.folder}/trust"
-    assert run_regent("pki", "init", authority).code == OK
+    assert run_regent("auth", "ca", "init", authority).code == OK
     os.mkdir(trust)
     os.link(f"{authority}/ca.pem", f"{trust}/ca.pem")
     token = write(regent.folder, "token", "secret")
     for name in "ab":
-        regent.ok("context", "set", name, "--server", "127.0.0.1:1", "--pki-dir", trust)
+        regent.ok("auth", "context", "set", name, "--server", "127.0.0.1:1", "--pki-dir", trust)
     for flags, env in (("--token-file", token), {}), ((), {"REGENT_TOKEN": "secret"}):
         for command in ("status",), ("status", "--context", "all"), ("target", "show", US):
             result = regent(*command, *flags, **env)

@@ -76,7 +76,7 @@ def put_circuit(fleet, region, **spec):
 
 def force_open(fleet, region):
     key = put_circuit(fleet, region)
-    fleet.regent_json("circuit", "force", key, "open", "--note", "<!channel>")
+    fleet.regent_json("circuit", "override", key, "open", "--note", "<!channel>")
     return key
 
 
@@ -142,7 +142,7 @@ def test_failed_messages_survive_a_restart_and_delay_nobody(fleet, webhook):
     wait_until(lambda: "HTTP status 503" in str(working.messages()), 60, "the failure is sent")
     assert "receiver_failing" in problem_types(fleet)
     assert broken.statuses("override") == ["firing"]
-    for command in ("notify list", "notify test broken", "audit list", "status"):
+    for command in ("notify list", "notify test broken", "cluster audit list", "status"):
         result = fleet.regent(*command.split(), "--json")
         assert "broken" in result.out + result.err and SECRET not in result.out + result.err
     assert SECRET not in fleet.any().log_text()
@@ -201,7 +201,7 @@ def test_alertmanager_fires_and_resolves(fleet, webhook, tmp_path):
 def test_recovery_and_rebuild_end_the_incidents_that_they_lose(make_fleet, webhook, tmp_path):
     fleet, backup = make_fleet(2, *FAST_ELECTION), str(tmp_path / "backup")
     hook, (survivor, lost) = webhook(fleet, "oncall").add(), fleet.controllers.values()
-    survivor.regent_json("backup", backup)
+    survivor.regent_json("cluster", "backup", backup)
     lost.kill()
     survivor.stop()
     subprocess.run([survivor.argv[0], "recover", *survivor.argv[1:]], check=True,
@@ -209,7 +209,7 @@ def test_recovery_and_rebuild_end_the_incidents_that_they_lose(make_fleet, webho
     survivor.start()
     hook.wait("incidents_lost", "resolved")
     survivor.stop()
-    make_fleet(1).regent_json("restore", backup, "--yes")
+    make_fleet(1).regent_json("cluster", "restore", backup, "--yes")
     hook.wait("incidents_lost", "resolved", "resolved")
     assert any(message["text"].startswith("[no longer tracked] ") for message in hook.messages())
 
@@ -220,10 +220,10 @@ def test_regional_receiver_is_scoped_and_restored(fleet, webhook, tmp_path):
     team = webhook(fleet, "team").add("--region", "mine", "--on", "override")
     team.wait("override", "firing")
     fleet.regent_json("circuit", "delete", key)
-    assert "notify delete" in fleet.regent("region", "delete", "mine").err
-    fleet.regent_json("backup", str(tmp_path / "backup"))
+    assert "notify delete" in fleet.regent("cluster", "region", "delete", "mine").err
+    fleet.regent_json("cluster", "backup", str(tmp_path / "backup"))
     webhook(fleet, "later").add()
-    fleet.regent_json("restore", str(tmp_path / "backup"), "--yes")
+    fleet.regent_json("cluster", "restore", str(tmp_path / "backup"), "--yes")
     assert [row["name"] for row in fleet.regent_json("notify", "list")] == ["team"]
     team.wait("override", "firing", "resolved")
 
@@ -238,7 +238,7 @@ def test_invalid_and_forbidden_receivers_are_refused(fleet):
     assert fleet.regent("notify", "test", "x").code == NOTFOUND
 
     put_circuit(fleet, "tenant")
-    fleet.regent_json("role", "grant", "tina", "admin", "--region", "tenant")
+    fleet.regent_json("auth", "role", "grant", "tina", "admin", "--region", "tenant")
     tenant = ("--region", "tenant", "--server", f"127.0.0.1:{fleet.any().admin_port}",
               "--pki-dir", fleet.issue("operator/tina"), "--timeout", "50s")
     for host in ("127.0.0.1", "10.0.0.1", "[fd00::1]", "[64:ff9b::10.0.0.1]"):

@@ -1,4 +1,4 @@
-"""Tests operator overrides (target pause and set, circuit force), their expiry, and how
+"""Tests operator overrides (target override, circuit override), their expiry, and how
 `explain` and the audit log show them.
 """
 import pytest
@@ -10,7 +10,7 @@ from fleet import (NOTFOUND, OK, REFUSED, SLOW, USAGE, assert_always, scaled_cou
 def fleet(request):
     """Starts three controllers that evaluate targets every second."""
     from conftest import running_fleet
-    with running_fleet(3, "--scaling-interval", "1000") as fleet:
+    with running_fleet(3, "--scaling-interval", "1s") as fleet:
         yield fleet
 
 
@@ -27,7 +27,7 @@ def find_override(fleet, key):
 
 def test_pause_is_displayed_and_expires(fleet):
     key = put_target(fleet, "p1/shop/deployment/web")
-    result = fleet.regent("target", "pause", key, "--for", "6m", "--note",
+    result = fleet.regent("target", "override", key, "--for", "6m", "--note",
                          "incident 42", "--json")
     assert result.code == OK, result
     override = fleet.regent_json("target", "show", key)["override"]
@@ -42,7 +42,7 @@ def test_pause_is_displayed_and_expires(fleet):
         text = fleet.regent("explain", "target", key, "-v").out
         return "override: " in text and "override 4 (paused by" in text
     wait_until(explained, 20, "explain shows the override")
-    assert fleet.regent("target", "pause", key, "--for", "2s").code == OK
+    assert fleet.regent("target", "override", key, "--for", "2s").code == OK
     wait_until(lambda: "override" not in fleet.regent_json("target", "show", key), 30,
                "the pause expires")
     assert find_override(fleet, key) is None
@@ -52,17 +52,17 @@ def test_pause_is_displayed_and_expires(fleet):
 
 def test_set_fixes_size_within_bounds(fleet):
     key = put_target(fleet, "p2/shop/deployment/web")
-    assert fleet.regent("target", "set", key, "7").code == OK
+    assert fleet.regent("target", "override", key, "--replicas", "7").code == OK
     assert fleet.regent_json("target", "show", key)["desired"] == 7
     for n in ("1", "10"):
-        result = fleet.regent("target", "set", key, n)
+        result = fleet.regent("target", "override", key, "--replicas", n)
         assert result.code == REFUSED and "2 to 9" in result.err, result
     for n in ("-1", "x", "3.5", ""):
-        assert fleet.regent("target", "set", "--", key, n).code == USAGE
+        assert fleet.regent("target", "override", "--", "--replicas", key, n).code == USAGE
     assert fleet.regent_json("target", "show", key)["desired"] == 7
-    assert fleet.regent("target", "resume", key, "--note", "over").code == OK
+    assert fleet.regent("target", "release", key, "--note", "over").code == OK
     assert "override" not in fleet.regent_json("target", "show", key)
-    result = fleet.regent("target", "resume", key)
+    result = fleet.regent("target", "release", key)
     assert result.code == REFUSED, result
 
 
@@ -71,13 +71,13 @@ def test_set_fixes_size_within_bounds(fleet):
     ("--for", "2"), ("--for", "-1s")])
 def test_invalid_duration_is_rejected(fleet, args):
     key = put_target(fleet, "p3/shop/deployment/web")
-    result = fleet.regent("target", "pause", key, *args)
+    result = fleet.regent("target", "override", key, *args)
     assert result.code in (REFUSED, USAGE), result
     assert "override" not in fleet.regent_json("target", "show", key)
 
 
 def test_override_of_unknown_target_is_not_found(fleet):
-    for args in (("pause",), ("set", "3"), ("resume",)):
+    for args in (("override",), ("override", "--replicas", "3"), ("release",)):
         result = fleet.regent("target", args[0], "p4/shop/deployment/none",
                              *args[1:])
         assert result.code == NOTFOUND, result
@@ -86,12 +86,12 @@ def test_override_of_unknown_target_is_not_found(fleet):
 def test_timed_circuit_override_expires(fleet):
     key = "p5/shop/circuit/payments"
     fleet.regent_json("circuit", "put", key, "-", stdin="service: payments\n")
-    result = fleet.regent("circuit", "force", key, "open", "--for", "3m",
+    result = fleet.regent("circuit", "override", key, "open", "--for", "3m",
                          "--note", "drill")
     assert result.code == OK, result
     assert fleet.regent_json("circuit", "show", key)["mode"] == "forced_open"
     assert find_override(fleet, key)["override"]["note"] == "drill"
-    assert fleet.regent("circuit", "force", key, "open", "--for",
+    assert fleet.regent("circuit", "override", key, "open", "--for",
                        "2s").code == OK
     wait_until(lambda: fleet.regent_json("circuit", "show", key)["mode"] == "auto",
                30, "the override expires")
@@ -108,21 +108,21 @@ def test_policy_does_not_undo_override(fleet, tmp_path):
     key = put_target(fleet, "p6/shop/deployment/web")
     for i in range(scaled_count(20)):
         n = 2 + i % 7
-        assert fleet.regent("target", "set", key, str(n), "--for",
+        assert fleet.regent("target", "override", key, "--replicas", str(n), "--for",
                            "1h").code == OK
         assert fleet.regent_json("target", "show", key)["desired"] == n
     assert_always(lambda: fleet.regent_json("target", "show", key)["desired"] == n, 4,
                   "the size changed during the override")
-    assert fleet.regent("target", "resume", key).code == OK
+    assert fleet.regent("target", "release", key).code == OK
     wait_until(lambda: fleet.regent_json("target", "show", key)["desired"] == 9, 30,
                "the policy applies again")
 
 
 def test_override_survives_leader_change(make_fleet):
-    fleet = make_fleet(3, "--scaling-interval", "1000")
+    fleet = make_fleet(3, "--scaling-interval", "1s")
     key = put_target(fleet, "p7/shop/deployment/web")
     # The override must outlast the election.
-    assert fleet.regent("target", "set", key, "8", "--for",
+    assert fleet.regent("target", "override", key, "--replicas", "8", "--for",
                         f"{15 * SLOW:.0f}s").code == OK
     override = fleet.regent_json("target", "show", key)["override"]
     fleet.leader().kill()
@@ -148,7 +148,7 @@ reasons contains "six are enough"
     key = put_target(fleet, "p8/shop/deployment/web")
     wait_until(lambda: fleet.regent_json("target", "show", key)["desired"] == 6, 30,
                "the policy scales the target")
-    assert fleet.regent("target", "pause", key, "--note", "look").code == OK
+    assert fleet.regent("target", "override", key, "--note", "look").code == OK
     explanation = wait_until(lambda: (e := fleet.regent_json("explain", "target", key))
                              .get("newest") and e, 30, "explain shows the pause")
     assert explanation["object"]["override"]["note"] == "look"
@@ -214,15 +214,15 @@ def test_unchanged_size_is_recorded_once_per_reason(fleet, tmp_path):
 
 def test_override_is_audited_with_user_and_note(fleet):
     key = put_target(fleet, "p10/shop/deployment/web")
-    assert fleet.regent("target", "set", key, "3", "--for", "1h", "--note",
+    assert fleet.regent("target", "override", key, "--replicas", "3", "--for", "1h", "--note",
                        "audit me").code == OK
-    assert fleet.regent("target", "resume", key).code == OK
-    rows = fleet.regent_json("audit", "list", "--limit", "5")
+    assert fleet.regent("target", "release", key).code == OK
+    rows = fleet.regent_json("cluster", "audit", "list", "--limit", "5")
     assert [r["command"] for r in rows[:2]] == ["release_target",
                                                 "pin_target"]
     override = rows[1]
     assert override["key"] == key and override["note"] == "audit me"
     assert override["args"] == {"replicas": 3, "for_ns": 3600 * 10 ** 9}
     assert "@" in override["user"] and override["hash"] == rows[0]["previous"]
-    result = fleet.regent("audit", "list", "--limit", "5").out
+    result = fleet.regent("cluster", "audit", "list", "--limit", "5").out
     assert "  3 for 1h  " in result and "audit me" in result

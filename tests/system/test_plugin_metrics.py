@@ -26,7 +26,7 @@ NO_DELAYS = {"scale_to_zero": True, "scale_down": {"stabilization": 0}}
 
 @pytest.fixture(scope="module")
 def fleet():
-    with running_fleet(0, "--scaling-interval", "1000") as instance:
+    with running_fleet(0, "--scaling-interval", "1s") as instance:
         yield instance
 
 

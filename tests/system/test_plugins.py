@@ -17,7 +17,7 @@ SEED = int(os.environ.get("PLUGIN_SEED", "1"))
 
 @pytest.fixture(scope="module")
 def fleet():
-    with running_fleet(0, "--scaling-interval", "1000") as instance:
+    with running_fleet(0, "--scaling-interval", "1s") as instance:
         yield instance
 
 
@@ -68,7 +68,7 @@ class Platform:
                                stdin=json.dumps(self.spec(name, **spec)))
 
     def set(self, name, count):
-        self.fleet.regent_json("target", "set", self.key(name), str(count))
+        self.fleet.regent_json("target", "override", self.key(name), "--replicas", str(count))
 
     def explain(self, name):
         return self.fleet.regent("explain", "target", self.key(name)).out
@@ -282,7 +282,7 @@ def test_random_faults_never_cause_a_wrong_write(cloud):
         cloud.resize(name, 1)
         cloud.put(name, settings={"progress_deadline": "2s"})
         cloud.set(name, 1)
-    cloud.start("--hook-timeout", str(int(1500 * SLOW)))
+    cloud.start("--hook-timeout", f"{1500 * SLOW:.0f}ms")
     cloud.wait_explained("d", "scaling to 1 replicas: ok")
     cloud.script(seed=SEED)
     for count in range(2, int(os.environ.get("PLUGIN_STEPS", "20"))):

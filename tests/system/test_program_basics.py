@@ -27,9 +27,10 @@ def commands():
     """Returns the command names from src/cli/command.def."""
     with open(os.path.join(SOURCE, "src", "cli", "command.def"),
               encoding="utf-8") as file:
-        names = re.findall(r"^X\((\w+)\)", file.read(), re.M)
+        rows = re.findall(r"^(X|TOP|OPA)\((\w+)\)", file.read(), re.M)
+    names = ["policy_" * (kind == "OPA") + name for kind, name in rows]
     assert "bundle_push" in names
-    hyphenated = "default policy|dial stdio|find definition|signing key|transfer leader"
+    hyphenated = "dial stdio|signing key|transfer leader"
     return [re.sub(hyphenated, lambda match: match[0].replace(" ", "-"), name.replace("_", " "))
             for name in names]
 
@@ -92,7 +93,7 @@ def test_rejected_and_not_found_have_distinct_exit_codes(dev):
 
 
 def test_write_without_quorum_exits_with_no_leader(make_fleet):
-    fleet = make_fleet(3, "--election-timeout", "500")
+    fleet = make_fleet(3, "--election-timeout", "500ms")
     survivor = fleet.followers()[0]
     for c in fleet.controllers.values():
         if c is not survivor:
@@ -111,11 +112,12 @@ def test_write_without_quorum_exits_with_no_leader(make_fleet):
 
 
 def test_help_lists_every_command():
-    for args in (["help"], ["--help"]):
-        result = run_regent(*args)
-        assert result.code == OK
-        for name in commands():
-            assert re.search(rf"^  {name} +\S", result.out, re.M), name
+    listings = {}
+    for name in set(commands()) - {"help", "version", "completion", "dial-stdio"}:
+        group, _, rest = name.partition(" ") if " " in name else ("--help", "", name)
+        listings[group] = listings.get(group) or run_regent(group)
+        assert listings[group].code == OK
+        assert re.search(rf"^  {rest} +\S", listings[group].out, re.M), name
 
 
 def test_every_command_has_help():
@@ -232,13 +234,13 @@ def test_public_address_is_accepted_with_insecure(tmp_path):
 @pytest.mark.parametrize("args, expected_error", [
     (["--electon-timeout", "5"], "election-timeout"),
     (["--db-max-size", "much"], "db-max-size"),
-    (["--db-max-size", "1"], "db-max-size"),
+    (["--db-max-size", "1MiB"], "db-max-size"),
     (["--log-format", "xml"], "log-format"),
     (["--pull-tokens", "https://a.example /secret"], "pull-tokens"),
     (["--id"], "--id"),
     (["--id", "0"], "id"),
     (["start"], "start"),
-    (["--scaling-interval", "1500", "--id", "1"], "whole seconds"),
+    (["--scaling-interval", "1500ms", "--id", "1"], "whole seconds"),
     (["--id", "1", "--peers", "2=127.0.0.1:1"], "is not listed"),
     (["--id", "1", "--peers", "1=127.0.0.1:1", "--peers", "1=127.0.0.1:2"],
      "twice"),
@@ -311,7 +313,7 @@ def test_removed_config_key_names_its_replacement():
 def test_uninitialized_data_dir_does_not_start(tmp_path):
     status, _, errors = regentd(
         "--id", "1", "--peers", f"1=127.0.0.1:{free_port()}", "--db-max-size",
-        "16", "--data-dir", str(tmp_path / "d"), *addresses(str(tmp_path)))
+        "16MiB", "--data-dir", str(tmp_path / "d"), *addresses(str(tmp_path)))
     # Exit code 3 tells the service manager not to restart.
     assert status == 3 and "init" in errors, errors
 
@@ -346,7 +348,7 @@ def test_init_as_root_keeps_directory_owner():
 def test_data_dir_is_locked_against_second_process(make_fleet, tmp_path):
     owner = make_fleet(1).any()
     status, _, errors = regentd(
-        "--id", "1", "--data-dir", owner.folder, "--db-max-size", "64",
+        "--id", "1", "--data-dir", owner.folder, "--db-max-size", "64MiB",
         "--peers", f"1=127.0.0.1:{owner.peer_port}", *addresses(str(tmp_path)))
     assert status not in (0, -signal.SIGSEGV, -signal.SIGABRT), errors
     assert owner.folder in errors, errors
@@ -449,7 +451,7 @@ def test_sigterm_stops_idle_controller_and_cleans_up(make_fleet):
 
 
 def test_sigterm_stops_controller_with_following_client(make_fleet):
-    fleet = make_fleet(0, "--scaling-interval", "1000")
+    fleet = make_fleet(0, "--scaling-interval", "1s")
     dev = fleet.any()
     dev.regent_json("target", "put", "e/shop/deployment/web", "-",
                     stdin="min: 1\nmax: 2\n")

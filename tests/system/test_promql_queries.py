@@ -54,7 +54,7 @@ def prometheus(exporter, tmp_path_factory):
 def fleet(prometheus, tmp_path_factory):
     """Starts three controllers that query Prometheus and evaluate every second."""
     from conftest import running_fleet
-    with running_fleet(3, "--scaling-interval", "1000", "--prometheus-url",
+    with running_fleet(3, "--scaling-interval", "1s", "--prometheus-url",
                        f"http://127.0.0.1:{prometheus}") as fleet:
         folder = str(tmp_path_factory.mktemp("bundle"))
         write(folder, "scaling.rego", POLICY)
@@ -194,7 +194,7 @@ def test_invalid_queries_in_spec_are_rejected(fleet, queries):
 
 
 def test_unreachable_prometheus_does_not_block_ticks(make_fleet, tmp_path):
-    fleet = make_fleet(0, "--scaling-interval", "1000", "--prometheus-url",
+    fleet = make_fleet(0, "--scaling-interval", "1s", "--prometheus-url",
                        f"http://127.0.0.1:{free_port()}")
     write(str(tmp_path), "scaling.rego",
           "package scaling\n\ndesired_replicas := 6\n")
@@ -235,7 +235,7 @@ def test_servers_have_their_own_credentials_and_tenants(make_fleet, protected, p
     old, new = (base64.b64encode(b"shop:" + word).decode() for word in (b"expired", b"hunter2"))
     secret = write_volume(tmp_path / "secret", {**pki, "headers": f"Authorization: Basic {old}"})
     fleet = make_fleet(
-        0, "--scaling-interval", "1000", "--verbose", "--prometheus-url", url,
+        0, "--scaling-interval", "1s", "--verbose", "--prometheus-url", url,
         "--prometheus-headers", f"{secret}/headers", "--prometheus-pki", secret,
         "--prometheus-servers", f"open http://127.0.0.1:{prometheus} allow=us/*,*/shop",
         "--prometheus-servers", f"default {url} headers={secret}/headers allow=eu/blog")

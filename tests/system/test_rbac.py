@@ -61,11 +61,11 @@ def test_operator_certificate_works_on_every_member(fleet):
 def test_cli_fails_over_to_next_server(fleet):
     unused_address = f"127.0.0.1:{free_port()}"
     last = admin_address(fleet.any())
-    result = remote(fleet, "ann", "region", "list", server=f"{unused_address},{last}")
+    result = remote(fleet, "ann", "cluster", "region", "list", server=f"{unused_address},{last}")
     assert result.code == OK and result.err == "", result
     with socket.create_server(("127.0.0.1", 0)) as silent:
         port = silent.getsockname()[1]
-        result = remote(fleet, "ann", "region", "list",
+        result = remote(fleet, "ann", "cluster", "region", "list",
                         server=f"127.0.0.1:{port},{last}")
         assert result.code == OK, result
 
@@ -82,7 +82,7 @@ def test_connection_errors_name_their_cause(fleet):
                         foreign)
     assert result.code == REFUSED and "certificate" in result.err, result
     expired = fleet.issue("operator/late", f"{int(3 * SLOW)}s")
-    wait_until(lambda: run_regent("pki", "show", expired).code != OK, 10,
+    wait_until(lambda: run_regent("auth", "cert", "show", expired).code != OK, 10,
                "the certificate expires")
     result = run_regent("status", "--server", admin_address(fleet.any()), "--pki-dir", expired)
     assert result.code == REFUSED and "expired at 2" in result.err, result
@@ -135,29 +135,29 @@ def test_context_selects_cluster(fleet, clean_env):
 
     pki = fleet.issue("operator/ann")
     servers = ",".join(admin_address(c) for c in fleet.controllers.values())
-    assert regent("context", "list").code == OK
-    assert regent("context", "set", "prod", "--server", servers, "--pki-dir",
+    assert regent("auth", "context", "list").code == OK
+    assert regent("auth", "context", "set", "prod", "--server", servers, "--pki-dir",
                   pki).code == OK
-    assert regent("context", "set", "here", "--socket",
+    assert regent("auth", "context", "set", "here", "--socket",
                   fleet.any().socket).code == OK
-    rows = regent("context", "list", "--json").json()
+    rows = regent("auth", "context", "list", "--json").json()
     assert [r["context"] for r in rows] == ["here", "prod"]
-    assert regent("region", "list", "--context", "prod").code == OK
-    assert regent("--context", "here", "region", "list").code == OK
-    assert regent("region", "list", REGENT_CONTEXT="prod").code == OK
-    assert regent("region", "list", REGENT_SERVER=servers, REGENT_PKI=pki).code == OK
-    result = regent("context", "use", "prod", REGENT_SERVER=servers)
+    assert regent("cluster", "region", "list", "--context", "prod").code == OK
+    assert regent("--context", "here", "cluster", "region", "list").code == OK
+    assert regent("cluster", "region", "list", REGENT_CONTEXT="prod").code == OK
+    assert regent("cluster", "region", "list", REGENT_SERVER=servers, REGENT_PKI=pki).code == OK
+    result = regent("auth", "context", "use", "prod", REGENT_SERVER=servers)
     assert result.code == OK and "REGENT_SERVER is set" in result.err, result
-    assert regent("context", "use", "prod").err == ""
-    assert regent("region", "list").code == OK
+    assert regent("auth", "context", "use", "prod").err == ""
+    assert regent("cluster", "region", "list").code == OK
     # A relative path is made absolute even if the socket does not exist yet.
-    assert regent("context", "set", "later", "--socket", "no/such").code == OK
+    assert regent("auth", "context", "set", "later", "--socket", "no/such").code == OK
     rows = {r["context"]: r["at"] for r in
-            regent("context", "list", "--json").json()}
+            regent("auth", "context", "list", "--json").json()}
     assert rows["later"] == os.path.join(os.getcwd(), "no/such")
-    assert regent("context", "delete", "prod").code == OK
+    assert regent("auth", "context", "delete", "prod").code == OK
     assert regent("status", "--context", "prod").code == USAGE
-    assert regent("context", "use", "prod").code == NOTFOUND
+    assert regent("auth", "context", "use", "prod").code == NOTFOUND
 
 
 @pytest.fixture
@@ -171,8 +171,8 @@ def two_clusters(make_fleet, clean_env):
     clusters = {"a": make_fleet(0).any(), "b": make_fleet(0).any()}
     for name, c in clusters.items():
         wait_until(lambda: c.status().get("leader"), 30, "the controller is leader")
-        assert regent("context", "set", name, "--socket", c.socket).code == OK
-    assert regent("context", "set", "gone", "--socket", "/no/such").code == OK
+        assert regent("auth", "context", "set", name, "--socket", c.socket).code == OK
+    assert regent("auth", "context", "set", "gone", "--socket", "/no/such").code == OK
     return regent, clusters
 
 
@@ -185,14 +185,14 @@ def test_context_all_lists_every_cluster_despite_failure(two_clusters):
     parts = re.split(r"==> (\w+) <==\n", result.out)[1:]
     assert parts[::2] == ["a", "b", "gone"]
     assert "eu/a/deployment/x" in parts[1] and "eu/b/deployment/x" in parts[3]
-    assert regent("context", "delete", "gone").code == OK
+    assert regent("auth", "context", "delete", "gone").code == OK
     result = regent("--context", "all", "target", "list", "--json")
     assert result.code == OK, result
     assert [(row["context"], row["key"]) for row in result.json()] == \
         [("a", "eu/a/deployment/x"), ("b", "eu/b/deployment/x")]
     result = regent("--context", "all", "status", "--json")
     assert [one["context"] for one in result.json()] == ["a", "b"], result
-    result = regent("--context", "all", "target", "pause", "eu/a/deployment/x")
+    result = regent("--context", "all", "target", "override", "eu/a/deployment/x")
     assert result.code == USAGE and "does not support --context all" in result.err, result
 
 
@@ -215,13 +215,13 @@ def test_context_all_pushes_to_clusters_with_region(two_clusters, tmp_path):
         "region eu" in result.err, result
     assert push(1, "a", "--region", "eu").code == OK
     # A cluster with two context names is changed only once.
-    assert regent("context", "set", "again", "--socket",
+    assert regent("auth", "context", "set", "again", "--socket",
                   first.socket).code == OK
     result = push(2, "all", "--region", "eu")
     assert result.code == FAILED, result
     assert "applied in a; not applied in gone" in result.err, result
     assert versions() == [[2], []]
-    assert regent("context", "delete", "gone").code == OK
+    assert regent("auth", "context", "delete", "gone").code == OK
     assert push(3, "b", "--region", "eu").code == OK
     assert push(4, "all", "--region", "eu").code == OK
     assert versions() == [[3], [2]]
@@ -245,10 +245,10 @@ def test_changes_record_user_name(fleet):
     c = fleet.any()
     key = "eu/a/deployment/by"
     assert c.regent("target", "put", key, "-", stdin=SPEC).code == OK
-    assert remote(fleet, "ann", "target", "set", key, "3").code == OK
+    assert remote(fleet, "ann", "target", "override", key, "--replicas", "3").code == OK
     result = c.regent_json("target", "show", key)
     assert result["changed"]["user"] == result["override"]["user"] == "ann"
-    rows = [r for r in c.regent_json("audit", "list") if r.get("key") == key]
+    rows = [r for r in c.regent_json("cluster", "audit", "list") if r.get("key") == key]
     assert [r["user"] for r in rows] == ["ann", f"{LOCAL_USER}@{c.id}"]
     assert "ann" in c.regent("explain", "target", key).out
     assert "ann" in c.regent("status").out
@@ -259,27 +259,27 @@ def test_changes_record_user_name(fleet):
 
 def grant(fleet, user, role, region=None):
     args = ["--region", region] if region else []
-    result = fleet.any().regent("role", "grant", user, role, *args)
+    result = fleet.any().regent("auth", "role", "grant", user, role, *args)
     assert result.code == OK, result
     fleet.wait_converged()
 
 
 def test_operator_stops_only_its_namespace(fleet):
     fleet.regent_json("target", "put", "halt/a/deployment/web", "-", stdin=SPEC)
-    fleet.regent_json("role", "grant", "nia", "operator", "--region", "halt", "--namespace", "a")
+    fleet.regent_json("auth", "role", "grant", "nia", "operator", "--region", "halt", "--namespace", "a")
     own, other = (("--region", "halt", "--namespace", name) for name in "ab")
     for scope in other, own[:2]:
-        fleet.regent_json("target", "pause", *scope)
+        fleet.regent_json("target", "override", *scope)
     for scope in ("--all",), own[:2], own[2:], other:
-        for command in (("target", "pause"), ("target", "resume"), ("circuit", "force", "closed")):
+        for command in (("target", "override"), ("target", "release"), ("circuit", "override", "closed")):
             result = remote(fleet, "nia", *command, *scope)
             assert result.code != OK and "requires the role operator" in result.err, result
-    assert remote(fleet, "nia", "target", "pause", *own).code == OK
+    assert remote(fleet, "nia", "target", "override", *own).code == OK
     stops = remote(fleet, "nia", "status", "--json").json()["stops"]
     assert {stop["key"] for stop in stops} == {"halt/*/*/*", "halt/a/*/*"}
-    assert "takes precedence" in remote(fleet, "nia", "target", "resume", *own).out
+    assert "takes precedence" in remote(fleet, "nia", "target", "release", *own).out
     for scope in other, own[:2]:
-        fleet.regent_json("target", "resume", *scope)
+        fleet.regent_json("target", "release", *scope)
 
 
 def test_role_applies_only_in_its_region(fleet, tmp_path):
@@ -288,13 +288,13 @@ def test_role_applies_only_in_its_region(fleet, tmp_path):
         assert fleet.any().regent("target", "put", k, "-",
                                    stdin=SPEC).code == OK
     grant(fleet, "olaf", "operator", "eu")
-    assert remote(fleet, "olaf", "target", "pause", key).code == OK
-    assert remote(fleet, "olaf", "target", "resume", key).code == OK
+    assert remote(fleet, "olaf", "target", "override", key).code == OK
+    assert remote(fleet, "olaf", "target", "release", key).code == OK
     for args, expected in (
-            (("target", "pause", other_key), "operator in region us"),
+            (("target", "override", other_key), "operator in region us"),
             (("target", "delete", key), "author in region eu"),
             (("target", "list", "--region", "us"), "viewer in region us"),
-            (("role", "grant", "olaf", "admin"), "admin in all regions")):
+            (("auth", "role", "grant", "olaf", "admin"), "admin in all regions")):
         result = remote(fleet, "olaf", *args)
         assert result.code == REFUSED and expected in result.err, result
     rows = remote(fleet, "olaf", "target", "list", "--region", "eu",
@@ -302,12 +302,12 @@ def test_role_applies_only_in_its_region(fleet, tmp_path):
     assert {r["key"].split("/")[0] for r in rows} == {"eu"}
     # A backtest reads a region's metrics, so it requires a role in that region.
     bundle = make_bundle(str(tmp_path))
-    result = remote(fleet, "olaf", "replay", bundle, "--region", "us", "--since", "1h")
+    result = remote(fleet, "olaf", "policy", "replay", bundle, "--region", "us", "--since", "1h")
     assert result.code == REFUSED and "viewer in region us" in result.err, result
-    result = remote(fleet, "olaf", "replay", bundle, "--region", "eu", "--since", "1h")
+    result = remote(fleet, "olaf", "policy", "replay", bundle, "--region", "eu", "--since", "1h")
     assert result.code in (OK, NOTFOUND) and "role" not in result.err, result
     # Every role can read the status, but overrides are filtered by region.
-    assert remote(fleet, "ann", "target", "pause", other_key).code == OK
+    assert remote(fleet, "ann", "target", "override", other_key).code == OK
     overrides = remote(fleet, "olaf", "status", "--json").json()["overrides"]
     assert other_key not in [row["key"] for row in overrides]
     overrides = remote(fleet, "ann", "status", "--json").json()["overrides"]
@@ -323,13 +323,13 @@ def test_denied_writes_are_audited(fleet):
         assert result.code == REFUSED and "author" in result.err, result
 
     def refusals():
-        rows = fleet.any().regent_json("audit", "list")
+        rows = fleet.any().regent_json("cluster", "audit", "list")
         return [r for r in rows if r["user"] == "vera"]
     wait_until(lambda: len(refusals()) == len(fleet.controllers), 10,
                "the audit log has all denials")
     assert all(r["event"] == "refused" and r["key"] == key
                for r in refusals())
-    assert "requires the role author" in fleet.any().regent("audit", "list").out
+    assert "requires the role author" in fleet.any().regent("cluster", "audit", "list").out
 
 
 def test_author_role_pushes_bundle_to_its_region(fleet, tmp_path):
@@ -355,7 +355,7 @@ def test_revoking_role_ends_follow_stream(fleet):
     try:
         time.sleep(1)
         assert follower.poll() is None
-        assert fleet.any().regent("role", "revoke", "fred").code == OK
+        assert fleet.any().regent("auth", "role", "revoke", "fred").code == OK
         _, stderr = follower.communicate(timeout=30 * SLOW)
     finally:
         follower.kill()
@@ -368,12 +368,12 @@ def test_daemon_owner_cannot_be_locked_out(fleet):
     grant(fleet, local_user, "viewer")
     key = "eu/a/deployment/owner"
     assert c.regent("target", "put", key, "-", stdin=SPEC).code == OK
-    for user in {row["principal"] for row in c.regent_json("role", "list")} - {"ann"}:
-        assert c.regent("role", "revoke", user).code == OK
+    for user in {row["principal"] for row in c.regent_json("auth", "role", "list")} - {"ann"}:
+        assert c.regent("auth", "role", "revoke", user).code == OK
     assert c.regent("target", "delete", key).code == OK
-    assert c.regent("role", "revoke", "nobody").code == NOTFOUND
+    assert c.regent("auth", "role", "revoke", "nobody").code == NOTFOUND
     for user, role in (("a/b", "viewer"), ("ann", "king")):
-        assert c.regent("role", "grant", user, role).code == REFUSED
+        assert c.regent("auth", "role", "grant", user, role).code == REFUSED
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="requires root")
@@ -391,8 +391,8 @@ def test_local_user_needs_role(fleet):
     result = as_nobody("status")
     assert result.code == REFUSED and f"nobody@{c.id}" in result.err, result
     grant(fleet, f"nobody@{c.id}", "viewer")
-    assert as_nobody("region", "list").code == OK
-    result = as_nobody("role", "grant", f"nobody@{c.id}", "admin")
+    assert as_nobody("cluster", "region", "list").code == OK
+    result = as_nobody("auth", "role", "grant", f"nobody@{c.id}", "admin")
     assert result.code == REFUSED and "role admin" in result.err, result
 
 
@@ -401,7 +401,7 @@ def test_unauthenticated_connections_do_not_block_admins(fleet):
     """Any local user or network peer can open connections without authenticating."""
     c, sockets = fleet.any(), []
     os.chmod(fleet.home, 0o711)
-    assert c.regent("role", "grant", "ann", "admin").code == OK
+    assert c.regent("auth", "role", "grant", "ann", "admin").code == OK
     try:
         os.seteuid(pwd.getpwnam("daemon").pw_uid)
         try:
@@ -412,8 +412,8 @@ def test_unauthenticated_connections_do_not_block_admins(fleet):
             os.seteuid(0)
         sockets += [socket.create_connection(("127.0.0.1", c.admin_port))
                     for _ in range(300)]
-        assert c.regent("region", "list").code == OK
-        assert remote(fleet, "ann", "region", "list").code == OK
+        assert c.regent("cluster", "region", "list").code == OK
+        assert remote(fleet, "ann", "cluster", "region", "list").code == OK
     finally:
         for sock in sockets:
             sock.close()
@@ -422,7 +422,7 @@ def test_unauthenticated_connections_do_not_block_admins(fleet):
 def test_idle_remote_sessions_are_evicted(fleet):
     """Remote scripts can leak idle sessions too."""
     c, folder, sockets = fleet.any(), fleet.issue("operator/ann"), []
-    assert c.regent("role", "grant", "ann", "admin").code == OK
+    assert c.regent("auth", "role", "grant", "ann", "admin").code == OK
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname = False
     context.load_cert_chain(f"{folder}/cert.pem", f"{folder}/key.pem")
@@ -435,7 +435,7 @@ def test_idle_remote_sessions_are_evicted(fleet):
                 ("127.0.0.1", c.admin_port), 10 * SLOW)))
             sockets[-1].sendall(hello)
             assert b"welcome" in sockets[-1].recv(4096)
-        assert remote(fleet, "ann", "region", "list", server=admin_address(c)).code == OK
+        assert remote(fleet, "ann", "cluster", "region", "list", server=admin_address(c)).code == OK
     finally:
         for sock in sockets:
             sock.close()
@@ -462,17 +462,17 @@ def test_region_with_signing_key_requires_signed_bundle(fleet, tmp_path):
         assert run_regent("build", "-b", source, "--signing-key", key, "-o",
                           built).code == OK
         return built
-    result = fleet.regent("signing-key", "add", "ci", keys[0], "--region", "signed")
+    result = fleet.regent("auth", "signing-key", "add", "ci", keys[0], "--region", "signed")
     assert result.code == REFUSED and "public key" in result.err, result
-    assert fleet.regent("signing-key", "add", "ci", keys[0] + ".pub", "--region",
+    assert fleet.regent("auth", "signing-key", "add", "ci", keys[0] + ".pub", "--region",
                          "signed").code == OK
     for path in (source, build(keys[1])):
         result = push(path)
         assert result.code == REFUSED and "is not signed" in result.err, result
     assert push(source, "free").code == OK
     assert push(build(keys[0])).code == OK
-    assert "ci" in fleet.regent("signing-key", "list").out
-    assert fleet.regent("signing-key", "delete", "ci", "--region",
+    assert "ci" in fleet.regent("auth", "signing-key", "list").out
+    assert fleet.regent("auth", "signing-key", "delete", "ci", "--region",
                          "signed").code == OK
     assert push(source).code == OK
 
@@ -496,7 +496,7 @@ def test_pull_from_internal_address_is_rejected(fleet):
         # A host name can be checked only after it is resolved.
         assert fleet.regent(
             "data", "source", "set", "s", f"http://pull.localhost:{server.port}/",
-            "--every", "5s").code == OK
+            "--interval", "5s").code == OK
         row = wait_until(lambda: [r for r in fleet.any().regent_json("data", "list")
                                   if r.get("error")], 30, "the poll fails")[0]
         assert "allowlist" in row["error"]["text"], row
@@ -510,7 +510,7 @@ def test_only_an_author_of_all_regions_may_pull_from_a_private_network(fleet):
     command = ("data", "source", "set", "private", "http://10.77.0.1/", "--region", "eu")
     result = remote(fleet, "rita", *command)
     assert result.code == REFUSED and "pull-allowlist" in result.err, result
-    wait_until(lambda: "is a private address" in fleet.any().regent("audit", "list").out, 10,
+    wait_until(lambda: "is a private address" in fleet.any().regent("cluster", "audit", "list").out, 10,
                "the attempt is audited")
     assert remote(fleet, "ann", *command).code == OK
     fleet.regent_json("data", "delete", "private", "--region", "eu")

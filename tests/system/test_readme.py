@@ -24,7 +24,7 @@ set -ex
 CHECK_DEFAULT_POLICY = """\
 regent status | grep 'No bundle is active'
 until grep '"desired":5' /tmp/checkout.json; do sleep 0.2; done
-regent replay --exact --region eu
+regent policy replay --exact --region eu
 regent explain target checkout --verbose
 """
 
@@ -114,7 +114,7 @@ def test_example_region_is_accepted_and_has_its_own_thresholds(dev, tmp_path, re
 
 def test_printed_default_policy_is_the_librarys():
     with open(os.path.join(SOURCE, "policies/scaling/scaling.rego"), encoding="utf-8") as file:
-        assert run_regent("default-policy").out == file.read()
+        assert run_regent("policy", "default").out == file.read()
 
 
 def test_input_schema_accepts_custom_gauges(tmp_path):

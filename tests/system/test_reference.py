@@ -87,7 +87,7 @@ def test_every_schema_property_has_a_description():
 
 def test_every_page_is_listed_and_rendered_in_every_form():
     html = run_regent("help", "--html").out
-    listed = run_regent("help").out
+    listed = run_regent("help", "topics").out
     assert html.startswith("<!DOCTYPE html>") and not re.search("<!-- (table|test)", html)
     assert "The full list is generated" not in html
     for topic, path in PAGES.items():
@@ -102,8 +102,7 @@ def test_every_page_is_listed_and_rendered_in_every_form():
 
 
 @pytest.mark.parametrize("words,title", [
-    ("access", "RBAC"), ("applications", "Client libraries"), ("cluster", "High availability"),
-    ("operating", "Inspecting decisions"), ("RBAC", "RBAC"),
+    ("role", "RBAC"), ("RBAC", "RBAC"),
     ("high availability", "High availability"),
 ])
 def test_alias_or_title_shows_the_topic(words, title):
@@ -161,10 +160,14 @@ def test_repository_paths_in_code_spans_exist():
 
 
 def test_configuration_reference_has_exactly_the_keys_of_the_daemons():
-    keys = set()
+    keys, advanced = set(), set()
     for program in ("regentd", "regent-agent"):
         example = subprocess.check_output([f"{BUILD}/{program}", "--example"], text=True)
         keys |= set(re.findall(r"^#([a-z-]+):", example, re.M))
+        advanced |= set(re.findall(r"^#([a-z-]+):", example.partition("Advanced keys")[2], re.M))
+    tables = re.findall(r"^\| Advanced key .*\n((?:\|.*\n)+)", read(PAGES["configuration"]), re.M)
+    cells = re.findall(r"^\| (`.*?) \|", "".join(tables), re.M)
+    assert set(re.findall(r"`(.*?)`", " ".join(cells))) == advanced
     cells = re.findall(r"^\| (`.*?) \|", read(PAGES["configuration"]), re.M)
     assert set(re.findall(r"`(.*?)`", " ".join(cells))) == keys
 
@@ -229,7 +232,9 @@ def test_every_command_and_flag_named_in_markdown_exists():
         return subprocess.check_output([f"{BUILD}/{program}", *words, "--help"], text=True)
 
     commands = [name.split() for name in re.findall(
-        r"^  (\S.*?)  ", usage("regent").partition("Topics:")[0], re.M)]
+        r"^ *regent ([a-z -]+): ", run_regent("help", "commands").out, re.M)]
+    commands += [name[1:] for name in commands
+                 if name[0] == "policy" and run_regent(name[1], "--help").code == OK]
     readmes = [path for folder in ("policies", "contrib/clients/*", "deploy/**")
                for path in glob.glob(f"{SOURCE}/{folder}/README.md", recursive=True)]
     unknown = []

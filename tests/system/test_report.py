@@ -96,7 +96,7 @@ def test_filters_select_targets(fleet):
 
 
 def test_table_and_page_label_estimates_and_escape_reasons(fleet):
-    table, page = (fleet.regent("report", "-o", form) for form in ("table", "html"))
+    table, page = (fleet.regent("report", "-o", form) for form in ("text", "html"))
     for result in (table, page):
         assert result.code == OK
         assert all(text in result.out for text in (

@@ -56,7 +56,7 @@ def accepted_by(fleet, pki):
     names = {name for name, port in fleet.ports.items()
              if (first_bytes(port, pki, HTTP2_PREFACE) if "grpc" in name else
                  b" 200 " in first_bytes(port, pki, get("/metrics")))}
-    return names | ({"admin"} if run_regent("role", "list", *remote(fleet, pki)).code == OK
+    return names | ({"admin"} if run_regent("auth", "role", "list", *remote(fleet, pki)).code == OK
                     else set())
 
 
@@ -75,7 +75,7 @@ def wait_closed(sock):
 
 
 def operator(fleet, name, validity="1d"):
-    fleet.regent_json("role", "grant", name, "admin")
+    fleet.regent_json("auth", "role", "grant", name, "admin")
     return fleet.issue(f"operator/{name}", validity)
 
 
@@ -85,7 +85,7 @@ def serial(path):
 
 
 def subjects(fleet):
-    return {row["subject"] for row in fleet.regent_json("pki", "revocations")}
+    return {row["subject"] for row in fleet.regent_json("auth", "revocation", "list")}
 
 
 def trust(agent):
@@ -112,7 +112,7 @@ def test_revoked_certificate_loses_every_listener_and_stream(fleet, tmp_path):
                connect(fleet.ports["agent_grpc"], stolen, HTTP2_PREFACE),
                connect(fleet.controllers[1].admin_port, stolen, frame(HELLO))]
     assert b" 200 " in streams[0].recv(4096) and b"welcome" in streams[3].recv(4096)
-    fleet.regent_json("pki", "revoke", f"{stolen}/cert.pem")
+    fleet.regent_json("auth", "cert", "revoke", f"{stolen}/cert.pem")
     for stream in streams:
         wait_closed(stream)
     assert accepted_by(fleet, stolen) == set()
@@ -159,51 +159,51 @@ def test_live_member_and_invalid_subjects_are_not_revoked(fleet):
     own, before = f"{fleet.home}/authority-member-1", subjects(fleet)
     for args in ([f"{own}/cert.pem"], [f"{own}/ca.pem"], ["--identity", "member/1"],
                  ["--serial", serial(f"{own}/cert.pem")]):
-        assert "member 1 depends" in fleet.regent("pki", "revoke", *args).err
+        assert "member 1 depends" in fleet.regent("auth", "cert", "revoke", *args).err
     for args in ([], [f"{own}/key.pem"], ["--serial", "xyz"], ["--identity", "ann"]):
-        assert fleet.regent("pki", "revoke", *args).code != OK
+        assert fleet.regent("auth", "cert", "revoke", *args).code != OK
     assert subjects(fleet) == before
 
 
 def test_deleted_agent_needs_new_certificate(fleet):
     agent = fleet.agent("gone", "eu")
     wait_in_sync(agent)
-    fleet.regent_json("agent", "delete", "gone")
+    fleet.regent_json("cluster", "agent", "delete", "gone")
     wait_refused(agent)
     fleet.issue("agent/eu/gone")
-    wait_until(lambda: "gone" in {row["agent"] for row in fleet.regent_json("agent", "list")}, 60,
+    wait_until(lambda: "gone" in {row["agent"] for row in fleet.regent_json("cluster", "agent", "list")}, 60,
                "the agent registers with its new certificate")
     agent.stop()
 
 
 def test_restore_keeps_revocations(fleet, make_fleet, tmp_path):
     def roles(cluster):
-        return {row["principal"]: row["role"] for row in cluster.regent_json("role", "list")}
+        return {row["principal"]: row["role"] for row in cluster.regent_json("auth", "role", "list")}
     backup, bob = str(tmp_path / "backup"), operator(fleet, "bob")
     operator(fleet, "cat")
-    fleet.regent_json("pki", "revoke", "--serial", "00:AB")
-    fleet.regent_json("backup", backup)
-    fleet.regent_json("role", "revoke", "cat")
-    fleet.regent_json("role", "grant", "bob", "viewer")
-    fleet.regent_json("pki", "revoke", "--serial", serial(f"{bob}/cert.pem"))
+    fleet.regent_json("auth", "cert", "revoke", "--serial", "00:AB")
+    fleet.regent_json("cluster", "backup", backup)
+    fleet.regent_json("auth", "role", "revoke", "cat")
+    fleet.regent_json("auth", "role", "grant", "bob", "viewer")
+    fleet.regent_json("auth", "cert", "revoke", "--serial", serial(f"{bob}/cert.pem"))
     for _ in range(2):  # The second restore is on a new timeline.
-        warnings = fleet.regent("restore", backup).err
+        warnings = fleet.regent("cluster", "restore", backup).err
         assert all(word in warnings for word in ("of cat", "of bob", "serial/5247")), warnings
         assert roles(fleet)["bob"] == "viewer" and "cat" not in roles(fleet)
-    assert len(fleet.regent_json("restore", backup, "--restore-roles")["warnings"]) == 3
+    assert len(fleet.regent_json("cluster", "restore", backup, "--restore-roles")["warnings"]) == 3
     assert roles(fleet)["cat"] == "admin" and "admin" not in accepted_by(fleet, bob)
 
     rebuilt = make_fleet(1)
-    assert "cannot know" in rebuilt.regent("restore", backup).err
+    assert "cannot know" in rebuilt.regent("cluster", "restore", backup).err
     assert roles(rebuilt)["cat"] == "admin" and "serial/ab" in subjects(rebuilt)
 
 
 def test_agent_keeps_entry_that_controller_has_lost(fleet):
     agent = fleet.agents["n1"]
     for subject in ("operator/first", "operator/second"):
-        fleet.regent_json("pki", "revoke", "--identity", subject)
+        fleet.regent_json("auth", "cert", "revoke", "--identity", subject)
         wait_until(lambda s=subject: s in trust(agent)["revoked"], 60, "the agent has the entry")
-        fleet.regent_json("pki", "forget", subject)
+        fleet.regent_json("auth", "revocation", "delete", subject)
     assert "operator/first" in set(trust(agent)["revoked"]) - subjects(fleet)
 
 
@@ -211,7 +211,7 @@ def test_agents_and_peers_refuse_removed_member(make_fleet):
     fleet = make_fleet(3, *FAST_ELECTION, validity="1d")
     agent, rogue = fleet.agent("n1", "eu"), fleet.controllers[3]
     rogue.stop()
-    fleet.leader().regent_json("cluster", "remove", "3")
+    fleet.leader().regent_json("cluster", "member", "remove", "3")
     wait_until(lambda: trust(agent)["revoked"].get("member/3", 0) > 1 and
                sorted(trust(agent)["members"]) == [1, 2], 60, "the agent saves both lists")
     agent.kill()
@@ -220,9 +220,9 @@ def test_agents_and_peers_refuse_removed_member(make_fleet):
     # A leader that removes itself is revoked by its successor.
     leader = fleet.leader()
     survivor = fleet.controllers[3 - leader.id]
-    wait_until(lambda: leader.regent("cluster", "remove", str(leader.id)).code == OK or
+    wait_until(lambda: leader.regent("cluster", "member", "remove", str(leader.id)).code == OK or
                not leader.is_running(), 60, "the leader is removed")
-    wait_until(lambda: survivor.regent("pki", "revocations").out.count("removed from") == 2 and
+    wait_until(lambda: survivor.regent("auth", "revocation", "list").out.count("removed from") == 2 and
                not leader.is_running(), 60, "the leader is revoked and exits")
     survivor.kill()
     wait_refused(agent.start())
@@ -231,7 +231,7 @@ def test_agents_and_peers_refuse_removed_member(make_fleet):
 def test_leader_completes_interrupted_revocation_of_member(fleet):
     """Writes the intents that a crash leaves before (1) and after (7) a removal."""
     def revoked_before():
-        return {row["subject"]: row["before"] for row in fleet.regent_json("pki", "revocations")}
+        return {row["subject"]: row["before"] for row in fleet.regent_json("auth", "revocation", "list")}
     with Admin(fleet.any().socket, seconds=30 * SLOW) as session:
         for member in (1, 7):
             session.send_write("pki revoke", subject=f"member/{member}", before=1, force=True,
@@ -249,21 +249,21 @@ def test_agent_that_obeyed_removed_member_returns_or_shows_in_status(make_fleet,
     key, backup = "eu/shop/deployment/web", str(tmp_path / "backup")
     *members, rogue = fleet.controllers.values()
     fleet.regent_json("target", "put", key, "-", stdin="min: 1\nmax: 9\nactuator: {agent: n1}")
-    fleet.regent_json("target", "set", key, "4")
-    rogue.regent_json("backup", backup)
+    fleet.regent_json("target", "override", key, "--replicas", "4")
+    rogue.regent_json("cluster", "backup", backup)
     rogue.stop()
-    fleet.leader().regent_json("cluster", "remove", "3")
+    fleet.leader().regent_json("cluster", "member", "remove", "3")
     for c in members:
         c.kill()
     subprocess.run([rogue.argv[0], "recover", *rogue.argv[1:]], check=True, capture_output=True)
     rogue.start()
-    fleet.leader().regent_json("restore", backup)  # Its timeline is now the newer one.
-    rogue.regent_json("target", "set", key, "9")
+    fleet.leader().regent_json("cluster", "restore", backup)  # Its timeline is now the newer one.
+    rogue.regent_json("target", "override", key, "--replicas", "9")
     scaler, poisoned = fleet.agent("n1", "eu"), fleet.agent("n2", "eu")
     wait_scaled(9)
     scaler.stop()
     for c in members:
-        rogue.regent_json("pki", "revoke", "--identity", f"member/{c.id}", "--force")
+        rogue.regent_json("auth", "cert", "revoke", "--identity", f"member/{c.id}", "--force")
     wait_until(lambda: len(trust(poisoned)["revoked"]) == 2, 60, "the agent has both entries")
     rogue.kill()
     for process in (*members, scaler):

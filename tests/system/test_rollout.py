@@ -16,7 +16,7 @@ RULES = {"shadow": "4s", "canary": "6s", "canary_objects": ["shop/deployment/t0"
 @pytest.fixture(scope="module")
 def fleet(tmp_path_factory):
     folder = str(tmp_path_factory.mktemp("bundles"))
-    with running_fleet(3, "--scaling-interval", "1000") as started:
+    with running_fleet(3, "--scaling-interval", "1s") as started:
         started.folder = folder
         for key in KEYS:
             started.regent_json("target", "put", key, "-",
@@ -79,7 +79,7 @@ def test_rollout_completes_despite_leader_kill(fleet):
 
 def history_length_s(fleet):
     """Returns the seconds of metric history that the leader can use for a backtest."""
-    result = fleet.leader().regent("replay", "1", "--region", "eu", "-o", "json")
+    result = fleet.leader().regent("policy", "replay", "1", "--region", "eu", "--json")
     if result.code != OK:
         return 0
     signals = json.loads(result.out)["signals"]
@@ -107,6 +107,6 @@ def test_divergent_candidate_stops_rollout(fleet):
     assert "by root@1: a sale" in result.out, result
     assert desired(fleet) == [initial] * 6
     assert rollout(fleet)["active"] == before
-    assert "a sale" in fleet.any().regent("audit", "list").out
+    assert "a sale" in fleet.any().regent("cluster", "audit", "list").out
     # Exact replay evaluates canary decisions with the canary version.
-    assert fleet.any().regent_json("replay", "--exact")["differing"] == 0
+    assert fleet.any().regent_json("policy", "replay", "--exact")["differing"] == 0

@@ -21,7 +21,7 @@ NUMBERS = itertools.count()
 
 @pytest.fixture(scope="module")
 def controller():
-    with running_fleet(1, "--scaling-interval", "1000") as fleet:
+    with running_fleet(1, "--scaling-interval", "1s") as fleet:
         yield fleet.leader()
 
 
@@ -113,7 +113,7 @@ def test_inconclusive_rollout_is_promoted_after_approval(region):
     result = region.run(*region.push(5), *SHORT, "--wait")
     assert result.code == INCONCLUSIVE and " inconclusive " in result.out, result
     region.wait_alert("inconclusive", "is inconclusive")
-    result = region.run("rollout", "approve", "--reason", "idle at night", "--wait")
+    result = region.run("rollout", "approve", "--note", "idle at night", "--wait")
     assert result.code == OK and "Promoted: version 2" in result.out, result
     assert "idle at night" in region.run("rollout", "status").out
     region.wait_alert("inconclusive", "is inconclusive", firing=False)
@@ -151,7 +151,7 @@ def test_terminal_redraws_one_line_until_abort(region):
             region.waiting(*region.push(5), *ENDLESS, stdout=slave) as process:
         wait_until(lambda: shows(b"\r\033[KShadow"), 60, "the line is redrawn")
         assert b"\n" not in screen and screen.index(b"\r") < 20
-        assert region.run("rollout", "abort", "--reason", "not today").code == OK
+        assert region.run("rollout", "abort", "--note", "not today").code == OK
         wait_until(lambda: shows(b"not today"), 60, "the reason is shown")
         assert process.wait(60 * SLOW) == ABORTED
 
@@ -166,7 +166,7 @@ def test_wait_survives_pause_and_controller_restart(region, controller):
         controller.start()
         wait_until(lambda: region.run("rollout", "status").code == OK, 60, "there is a leader")
         for command in ("approve", "promote", "abort"):
-            assert region.run("rollout", command, "--reason", "x", "--version", "1").code == REFUSED
-        assert region.run("rollout", "promote", "--reason", "urgent", "--version", "2").code == OK
+            assert region.run("rollout", command, "--note", "x", "--version", "1").code == REFUSED
+        assert region.run("rollout", "promote", "--note", "urgent", "--version", "2").code == OK
         assert process.wait(60 * SLOW) == OK
     assert "urgent" in region.log() and "Promoted: version 2" in region.log()

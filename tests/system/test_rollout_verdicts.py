@@ -72,7 +72,7 @@ class Region:
         for circuit in "pay", "mail":
             fleet.regent_json("circuit", "put", f"{name}/shop/circuit/{circuit}", "-",
                               stdin=f"service: {circuit}")
-        self.agent = fleet.agent(name, name, "--scale-directory", str(self.folder), hook=())
+        self.agent = fleet.agent(name, name, "--scale-dir", str(self.folder), hook=())
 
     def push(self, **changes):
         version = {"scaling": CONSTANT, "breaker": OPEN, "timeout": 2000, "settings": {},
@@ -123,7 +123,7 @@ def regions(tmp_path_factory):
         while not stopping.wait(1):
             region.report()
 
-    with running_fleet(0, "--scaling-interval", "1000") as fleet, contextlib.ExitStack() as stack:
+    with running_fleet(0, "--scaling-interval", "1s") as fleet, contextlib.ExitStack() as stack:
         started = {name: Region(fleet, home, name, case)
                    for name, case in {**CASES, "grows": GROWS, "late": LATE}.items()}
         for region in started.values():
@@ -167,4 +167,4 @@ def test_regression_after_promotion_is_rolled_back(regions):
     wait_until(lambda: region.size("web") == 10, 60, "the capacity is back")
     wait_until(lambda: "in late was rolled back" in region.fleet.regent("status").out, 60,
                "the alert")
-    assert region.case.reason in region.fleet.regent("audit", "list", "--json").out
+    assert region.case.reason in region.fleet.regent("cluster", "audit", "list", "--json").out

@@ -12,7 +12,7 @@ RULES = {"replay": 0, "shadow": "1h"}
 
 @pytest.fixture(scope="module")
 def fleet():
-    with running_fleet(0, "--scaling-interval", "1000") as started:
+    with running_fleet(0, "--scaling-interval", "1s") as started:
         yield started
 
 
@@ -37,10 +37,10 @@ class Region:
         return self.run("bundle", "push", self.folder, *flags, code=code)
 
     def set(self, *flags):
-        self.fleet.regent_json("region", "set", self.name, "--staging", *flags)
+        self.fleet.regent_json("cluster", "region", "set", self.name, "--staging", *flags)
 
     def promote(self):
-        self.run("rollout", "promote", "--reason", "intended")
+        self.run("rollout", "promote", "--note", "intended")
 
     def rollout(self):
         return self.fleet.regent_json("rollout", "status", "--region", self.name)[0]
@@ -64,7 +64,7 @@ def test_bundle_cannot_switch_staging_off(fleet, tmp_path):
         region.promote()
     assert "ends the watch of version 5" in region.run("bundle", "activate", "--version", "1").err
     assert region.rollout()["active"] == 5
-    assert "ends the watch of version 5" in json.dumps(fleet.regent_json("audit", "list"))
+    assert "ends the watch of version 5" in json.dumps(fleet.regent_json("cluster", "audit", "list"))
     region.push("--canary", "0s", code=REFUSED)
     assert "requires staging" in region.run("bundle", "delete", code=REFUSED).err
     region.set("bundle")
@@ -102,9 +102,9 @@ def test_rollback_restores_capacity(fleet, tmp_path, name, undo):
     region.run(*undo.split())
     region.wait_for(12)
     wait_until(lambda: "restore 12 (version 2 was rolled back)" in
-               fleet.any().regent("history", "target", region.key, "-o", "json").out, 60,
+               fleet.any().regent("target", "history", region.key, "--json").out, 60,
                "the history says why")
-    assert fleet.regent_json("replay", "--exact")["differing"] == 0
+    assert fleet.regent_json("policy", "replay", "--exact")["differing"] == 0
 
 
 def test_polled_bundle_is_staged_and_stays_rolled_back(fleet, tmp_path):
@@ -112,7 +112,7 @@ def test_polled_bundle_is_staged_and_stays_rolled_back(fleet, tmp_path):
     region = Region(fleet, tmp_path, "polled")
     region.push(rollout=RULES)
     poll = ("bundle", "source", "set", f"http://127.0.0.1:{fleet.any().http}/bundles/origin.tar.gz",
-            "--every", "5s")
+            "--interval", "5s")
     region.run(*poll)
     wait_until(lambda: fleet.regent_json("rollout", "status", "--region", "polled"), 60,
                "the rollout starts")
@@ -127,16 +127,16 @@ def test_polled_bundle_is_staged_and_stays_rolled_back(fleet, tmp_path):
 def test_setting_is_audited_backed_up_and_deleted(fleet, tmp_path):
     def setting():
         return next((row["staging"], row.get("rules"))
-                    for row in fleet.regent_json("region", "list") if row["region"] == "empty")
+                    for row in fleet.regent_json("cluster", "region", "list") if row["region"] == "empty")
 
-    command = ("region", "set", "empty", "--create-region", "--staging")
+    command = ("cluster", "region", "set", "empty", "--create-region", "--staging")
     assert fleet.any().regent(*command, "on", "-f", "-", stdin="shadows: 1").code == REFUSED
     fleet.regent_json(*command, "on", "-f", "-", "--watch", "1m", stdin="min_calls: 7")
-    assert '"min_calls": 7' in json.dumps(fleet.regent_json("audit", "list"))
+    assert '"min_calls": 7' in json.dumps(fleet.regent_json("cluster", "audit", "list"))
     backup = str(tmp_path / "backup")
-    fleet.regent_json("backup", backup)
-    fleet.regent_json("region", "delete", "empty")
+    fleet.regent_json("cluster", "backup", backup)
+    fleet.regent_json("cluster", "region", "delete", "empty")
     Region(fleet, tmp_path, "empty")
     assert setting() == ("bundle", None)
-    fleet.regent_json("restore", backup, "--yes")
+    fleet.regent_json("cluster", "restore", backup, "--yes")
     assert setting() == ("on", {"min_calls": 7, "watch": "1m"})

@@ -30,7 +30,7 @@ def told(agent):
 
 
 def test_unobserved_size_is_not_applied_or_published(make_fleet, tmp_path):
-    fleet = make_fleet(0, "--scaling-interval", "1000")
+    fleet = make_fleet(0, "--scaling-interval", "1s")
     controller, backup = fleet.any(), str(tmp_path / "backup")
     agent = fleet.agent("n1", "eu")
     put(fleet, min=2, max=30)
@@ -43,17 +43,17 @@ def test_unobserved_size_is_not_applied_or_published(make_fleet, tmp_path):
     wait_until(lambda: told(agent) == [3], 30, "the adopted size is applied")
 
     # The workload grows after the backup.
-    assert fleet.regent("backup", backup).code == OK
+    assert fleet.regent("cluster", "backup", backup).code == OK
     assert fleet.regent("target", "delete", KEY).code == OK
     agent.observe(12)
     fleet.wait_ticks("scale", 4)
-    assert fleet.regent("restore", backup, "--yes").code == OK
+    assert fleet.regent("cluster", "restore", backup, "--yes").code == OK
     wait_confirmed(fleet, 12)
     wait_until(lambda: told(agent) == [3, 12], 30, lambda: f"only 12 follows: {told(agent)}")
 
 
 def test_request_wakes_target_between_ticks(make_fleet):
-    fleet = make_fleet(0, "--scaling-interval", "600000")
+    fleet = make_fleet(0, "--scaling-interval", "10m")
     agent = fleet.agent("n1", "eu")
     put(fleet, min=0, max=5, replicas=0, service="shop", settings={"scale_to_zero": True})
     wait_until(lambda: told(agent) == [0], 30, "the target is at zero")
@@ -62,7 +62,7 @@ def test_request_wakes_target_between_ticks(make_fleet):
 
 
 def test_target_is_held_below_its_minimum_and_returns(make_fleet, tmp_path):
-    fleet = make_fleet(0, "--scaling-interval", "1000")
+    fleet = make_fleet(0, "--scaling-interval", "1s")
     agent, backup = fleet.agent("n1", "eu"), str(tmp_path / "backup")
 
     def expect(count):
@@ -76,17 +76,17 @@ def test_target_is_held_below_its_minimum_and_returns(make_fleet, tmp_path):
     put(fleet, min=2, max=9, paused={"replicas": 0})
     expect(0)
     assert set(told(agent)) == {0} and KEY in fleet.regent("status").out
-    assert fleet.regent("target", "resume", KEY).code == REFUSED
-    assert fleet.regent("backup", backup).code == OK
+    assert fleet.regent("target", "release", KEY).code == REFUSED
+    assert fleet.regent("cluster", "backup", backup).code == OK
     put(fleet, min=2, max=9)
     expect(2)
-    assert fleet.regent("target", "set", KEY, "1").code == REFUSED
-    fleet.regent_json("target", "set", KEY, "0")
+    assert fleet.regent("target", "override", KEY, "--replicas", "1").code == REFUSED
+    fleet.regent_json("target", "override", KEY, "--replicas", "0")
     put(fleet, min=3, max=9)
     expect(0)
-    fleet.regent_json("target", "set", KEY, "0", "--for", "1s")
+    fleet.regent_json("target", "override", KEY, "--replicas", "0", "--for", "1s")
     expect(3)
-    assert fleet.regent("restore", backup, "--yes").code == OK
+    assert fleet.regent("cluster", "restore", backup, "--yes").code == OK
     expect(0)
 
     # Without a size, a pause leaves the workload to others.
@@ -94,7 +94,7 @@ def test_target_is_held_below_its_minimum_and_returns(make_fleet, tmp_path):
     agent.observe(7)
     wait_until(lambda: show(fleet)["status"]["observed"] == 7, 30, "the new size is seen")
     out = fleet.regent("status").out
-    assert "remove paused" in out and "target resume" not in out, out
+    assert "remove paused" in out and "target release" not in out, out
     wait_until(lambda: "remove paused" in fleet.regent("status", "--json").out, 30,
                "the problem has the same remedy")
     put(fleet, min=2, max=9)
@@ -102,7 +102,7 @@ def test_target_is_held_below_its_minimum_and_returns(make_fleet, tmp_path):
 
 
 def test_many_targets_take_turns_and_a_backlog_is_an_alert(make_fleet):
-    fleet = make_fleet(0, "--scaling-interval", "1000")
+    fleet = make_fleet(0, "--scaling-interval", "1s")
     gate, log = write(fleet.home, "gate", ""), write(fleet.home, "log", "")
     targets = {f"{KEY}-{i}": {"min": 2, "max": 5, "actuator": actuator} for i, actuator
                in enumerate([{"labels": {"role": "scaler"}}] * 66 + [{"agent": "n1"}] * 4)}
@@ -113,7 +113,7 @@ def test_many_targets_take_turns_and_a_backlog_is_an_alert(make_fleet):
         agent = fleet.agent("n1", "eu", "--labels", "role=scaler",
                             "--scale-command", "/bin/sh", "-c", 'cat >>"$0"', log,
                             "--observe-command", "/usr/bin/flock", "-s", gate,
-                            "echo", '{"replicas": 1}', "--observe-interval", "3000", hook=())
+                            "echo", '{"replicas": 1}', "--observe-interval", "3s", hook=())
         wait_until(lambda: "observers per agent" in fleet.regent("status").out, 60,
                    lambda: fleet.regent("status").out)
     agent.hook_log = log

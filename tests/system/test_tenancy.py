@@ -234,7 +234,7 @@ def fleet(tmp_path_factory):
     token = write(str(tmp_path_factory.mktemp("pull")), "token", "t" * 24)
     # The listeners use TLS on an IPv4-mapped address, although it is on loopback.
     with contextlib.closing(HttpServer()) as source, running_fleet(
-            1, *FAST_ELECTION, "--scaling-interval", "1000", "--pull-allowlist", "127.0.0.1",
+            1, *FAST_ELECTION, "--scaling-interval", "1s", "--pull-allowlist", "127.0.0.1",
             "--http-address", f"[::ffff:127.0.0.1]:{https_port}",
             "--grpc-address", f"[::ffff:127.0.0.1]:{grpc_port}",
             "--pull-tokens", f"{source.url}global/ {token}",
@@ -465,7 +465,7 @@ def test_team_manages_its_namespace(fleet, tmp_path):
 
         assert key in output("apply", "-f", manifest, "--name", "blog")
         wait_until(lambda: key in output("decisions", "--all"), 30, "a decision")
-        output("target", "set", "posts", "4")
+        output("target", "override", "posts", "--replicas", "4")
         for args in (("target", "list"), ("explain", "target", "posts")):
             assert key in output(*args)
         status = user.regent("status").out
@@ -473,10 +473,10 @@ def test_team_manages_its_namespace(fleet, tmp_path):
         for path in ("/metrics", "/v1/regent/objects", "/v1/regent/overview"):
             wait_until(lambda: key.encode() in user.get(path), 10, path)
         assert json.loads(user.get("/v1/regent/whoami"))["roles"] == {"eu2/blog": "admin"}
-        output("role", "grant", "intern", "viewer", *scope)
-        assert [r["principal"] for r in fleet.regent_json("role", "list", *scope)] == \
+        output("auth", "role", "grant", "intern", "viewer", *scope)
+        assert [r["principal"] for r in fleet.regent_json("auth", "role", "list", *scope)] == \
             ["blogger", "intern"]
-        output("role", "revoke", "intern", *scope)
+        output("auth", "role", "revoke", "intern", *scope)
         # The team keeps a foreign dependency that an authorized user has added.
         spec = {**SPEC, "depends_on": [CIRCUIT]}
         fleet.root.write("target put", key=key, spec=spec)
@@ -599,7 +599,7 @@ def test_equal_name_leaves_the_first_teams_lookups_alone(fleet):
 
 def test_regional_user_reads_own_audit_records_and_no_totals(fleet):
     with User(fleet, "regional", "viewer", region="eu2") as user:
-        assert {row["region"] for row in user.regent("audit", "list", "--json").json()} == {"eu2"}
+        assert {row["region"] for row in user.regent("cluster", "audit", "list", "--json").json()} == {"eu2"}
         for cmd in ("status", "member status"):
             assert not {"bytes", "signals"} & set(user.request(cmd)["result"])
 

@@ -44,7 +44,7 @@ def work(fleet, name):
     """Runs ordinary writes and waits until all members converge."""
     key = f"eu/shop/deployment/{name}"
     assert fleet.regent("target", "put", key, "-", stdin=SPEC).code == OK
-    assert fleet.regent("target", "set", key, "3", "--note", name).code == OK
+    assert fleet.regent("target", "override", key, "--replicas", "3", "--note", name).code == OK
     wait_until(lambda: fleet.regent_json("target", "show", key).get("desired") == 3, 30,
                "the override is applied")
     fleet.wait_converged()

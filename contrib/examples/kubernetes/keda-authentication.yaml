@@ -2,7 +2,7 @@
 # With keda.enabled=true, the chart issues it in the Secret regent-operator-keda.
 # Replicate that Secret to this namespace, and grant the role:
 #
-#	regent role grant keda viewer --region default --namespace shop
+#	regent auth role grant keda viewer --region default --namespace shop
 apiVersion: keda.sh/v1alpha1
 kind: TriggerAuthentication
 metadata:

@@ -32,7 +32,7 @@ tests:
           - exp_labels: {severity: warning, type: certificate_expiring, instance: a}
             exp_annotations:
               summary: "The certificate of a expires in 2m 0s."
-              description: "Its connections are refused once it expires. Issue a new certificate into its --pki-dir with regent pki issue."
+              description: "Its connections are refused once it expires. Issue a new certificate into its --pki-dir with regent auth cert issue."
               runbook_url: "file:///usr/share/doc/regent/manual.html#runbooks/certificate_expiring"
   - interval: 1m
     input_series:
@@ -87,7 +87,7 @@ tests:
           - exp_labels: {severity: warning, type: actuator_missing, target: a}
             exp_annotations:
               summary: "No live agent is allowed to scale a."
-              description: "Decisions are not applied. Run regent agent list. An agent with matching labels and a hook must be running."
+              description: "Decisions are not applied. Run regent cluster agent list. An agent with matching labels and a hook must be running."
               runbook_url: "file:///usr/share/doc/regent/manual.html#runbooks/actuator_missing"
       - {eval_time: 1h, alertname: RegentTargetOverridden, exp_alerts: []}
       - eval_time: 4h30m
@@ -96,7 +96,7 @@ tests:
           - exp_labels: {severity: info, type: override, target: a, guard: override}
             exp_annotations:
               summary: "Target a has had an override for more than 4 hours."
-              description: "The object does not react to load or failures. If the override is no longer needed, run regent target resume a."
+              description: "The object does not react to load or failures. If the override is no longer needed, run regent target release a."
               runbook_url: "file:///usr/share/doc/regent/manual.html#runbooks/override"
       - {eval_time: 290m, alertname: RegentCircuitOverridden, exp_alerts: []}
       - {eval_time: 5m, alertname: RegentCircuitSheddingIneffective, exp_alerts: []}

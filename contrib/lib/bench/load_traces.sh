@@ -1,4 +1,4 @@
-# Benchmark group `traces`, which runs `regent simulate --trace` on every CSV file in the
+# Benchmark group `traces`, which runs `regent policy simulate --trace` on every CSV file in the
 # folder LOAD_TRACES, at SLO budgets of 1% and 0.1%. It compares the built-in policy with
 # an HPA that is tuned in hindsight and with the clairvoyant optimum. Costs are summarized
 # by their geometric mean. STARTUP is the startup time of a replica (default: 120s), for
@@ -9,7 +9,7 @@
 traces_run() {
 	local trace
 	for trace in "$LOAD_TRACES"/*.csv; do
-		./regent simulate --trace "$trace" --startup "${STARTUP:-120s}" \
+		./regent policy simulate --trace "$trace" --startup "${STARTUP:-120s}" \
 			--slo-budget "$1" --compare hpa,optimal --json >trace.json ||
 			fail "cannot simulate $trace"
 		python3 - "$(basename "$trace" .csv)" <<-'END' || fail "cannot read the result of $trace"

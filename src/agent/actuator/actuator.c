@@ -294,7 +294,7 @@ drop_unassigned(struct actuator *actuator)
 	}
 }
 
-/* Returns the revision of a `target set` override, or 0. */
+/* Returns the revision of a `target override --replicas` override, or 0. */
 static uint64_t
 override_revision(const struct row_target *row)
 {

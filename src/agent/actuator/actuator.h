@@ -34,7 +34,7 @@
  * 11. A size that someone set while this agent had no lease, or a requested count that someone
  *     has raised, is not overwritten by a decision that did not start from it (takeover.c).
  * 12. No scale run starts during an emergency stop, and 11 also holds for a size that was
- *     set during it, unless a `target set` is still in effect.
+ *     set during it, unless a `target override --replicas` is still in effect.
  * 13. The platform is not written if an observation since the last run shows that it was
  *     already asked for the count. The decision then counts as applied. Kubernetes gets
  *     a dry run instead, and for pools 10 holds. */

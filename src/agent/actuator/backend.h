@@ -45,7 +45,7 @@ struct actuator_backend {
 
 	/* Returns true if a run may start now. Without it, none ever does. */
 	bool (*may_scale)(const struct managed_target *target);
-	/* Returns false if the file in scale-directory is the whole run. Optional. */
+	/* Returns false if the file in scale-dir is the whole run. Optional. */
 	bool (*has_scaler)(const struct managed_target *target);
 	/* Starts a run. Unless that fails, reconciler_on_scaled() must follow in a later loop
 	 * iteration. */

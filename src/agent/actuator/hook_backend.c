@@ -1,4 +1,4 @@
-/* The back end for one-shot hooks: scale-command, observe-command and scale-directory. */
+/* The back end for one-shot hooks: scale-command, observe-command and scale-dir. */
 #include <sysexits.h>
 
 #include "agent/actuator/backend.h"

@@ -57,7 +57,7 @@ struct managed_target {
 	char *key;
 	char *journal_path; /* NULL without a data directory. */
 	bool awaits_journal; /* It has a slot for a run, which `retry` starts. */
-	char *file_path; /* The file in scale-directory that is being written, or NULL. */
+	char *file_path; /* The file in scale-dir that is being written, or NULL. */
 	bool closing; /* Freed when its last command has ended. */
 
 	const struct actuator_backend *backend; /* NULL until the first refresh. */
@@ -71,7 +71,7 @@ struct managed_target {
 	bool enforce; /* The target is not in observe mode. */
 	bool stopped; /* An emergency stop covers it. */
 	enum row_size size; /* The basis of `latest`. */
-	uint64_t override_revision; /* Revision of the last `target set`, or 0. */
+	uint64_t override_revision; /* Revision of the last `target override --replicas`, or 0. */
 	struct replica_decision latest; /* The decision to apply. */
 	struct replica_decision applied_by_any; /* Last applied by any lease holder. */
 
@@ -141,7 +141,7 @@ struct actuator {
 	struct map targets; /* Key to struct managed_target. */
 	struct map journal_lines; /* By path; see journal.c. */
 	struct file_writer *journal_writer; /* Borrowed; NULL without a data directory. */
-	struct file_writer *directory_writer; /* NULL without scale-directory. */
+	struct file_writer *directory_writer; /* NULL without scale-dir. */
 	const struct agent_kubernetes *kubernetes; /* NULL without Kubernetes. */
 	const struct pool_configs *pools; /* Set by pool_backend.c. */
 	struct plugins *plugins; /* May be NULL. */
@@ -212,7 +212,7 @@ void target_status_fini(struct target_status *status);
 struct value scale_input(const struct managed_target *target, uint64_t desired,
     struct arena *arena);
 
-/* Starts writing the latest decision below scale-directory, unless the lease expires first.
+/* Starts writing the latest decision below scale-dir, unless the lease expires first.
  * Sets `file_path`, which `on_done` must free; its owner is the target. Returns ERR_INVAL if
  * the key would escape that directory. */
 MUST_CHECK enum err scale_input_write(struct managed_target *target, file_written_fn *on_done,

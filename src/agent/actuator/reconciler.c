@@ -276,7 +276,7 @@ reconciler_has_drifted(const struct managed_target *target)
 static bool
 needs_run(struct managed_target *target)
 {
-	/* `target set` always runs, even for the applied count: the operator
+	/* `target override --replicas` always runs, even for the applied count: the operator
 	 * sees that the target differs. */
 	bool overridden = target->override_revision > target->applied.revision;
 
@@ -312,7 +312,7 @@ has_desired_count(const struct managed_target *target)
 	    target_is_observed(target) && target->requested == target->running.desired;
 }
 
-/* Starts writing the file in scale-directory if `on_written` is set, or else the scaler. */
+/* Starts writing the file in scale-dir if `on_written` is set, or else the scaler. */
 static void
 start_step(struct managed_target *target, file_written_fn *on_written)
 {

@@ -1,4 +1,4 @@
-/* The description of a decision that commands, plugins and scale-directory receive. */
+/* The description of a decision that commands, plugins and scale-dir receive. */
 #include "agent/actuator/internal.h"
 
 enum { REASON_MAX = 1000 }; /* Bytes of the decision's reason. */

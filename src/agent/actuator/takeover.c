@@ -175,7 +175,7 @@ takeover_is_pending(const struct managed_target *target)
 {
 	const struct takeover *takeover = &target->takeover;
 
-	/* The count of `target set` does not depend on an earlier size. */
+	/* The count of `target override --replicas` does not depend on an earlier size. */
 	if (target->override_revision != 0)
 		return false;
 	return (takeover->awaits_observation && target_has_observer(target)) ||

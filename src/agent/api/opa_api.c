@@ -110,13 +110,12 @@ agent_opa_open(struct agent_api *api, struct diag *diag)
 		.identifies = true,
 		.log = { .id = api->runtime->config->id,
 		    .region = api->runtime->config->region } };
-	struct decision_log_config log = api->runtime->config->log;
+	struct decision_log_config log = decision_log_daemon_config(&api->runtime->config->log,
+	    api->runtime->config->data_dir, api->runtime->metrics);
 	struct opa_service *service = mem_zalloc(sizeof(*service));
 	enum err e;
 
 	api->opa_service = service;
-	log.directory = api->runtime->config->data_dir;
-	log.metrics = api->runtime->metrics;
 	e = decision_log_new(api->runtime->loop, &log, &service->decision_log,
 	    diag);
 	if (e != OK)

@@ -24,27 +24,28 @@ enum { SCALE_NAMESPACES_MAX = 24 };
 
 static const struct config_key agent_keys[] = {
 	KEY_WITH_EXAMPLE("id", TEXT, id, 0, 0, "node-1",
-	    "Set this agent's unique name."),
+	    "Set this agent's unique name.", CONFIG_COMMON),
 	KEY_WITH_EXAMPLE("region", TEXT, region, 0, 0, "eu",
-	    "Apply the decisions of this region."),
+	    "Apply the decisions of this region.", CONFIG_COMMON),
 	KEY("data-dir", PATH, data_dir, "/var/lib/regent-agent", 0, 0, "",
 	    "Cache the last known good state in this directory. Empty disables "
-	    "the cache."),
+	    "the cache.", CONFIG_COMMON),
 	KEY_WITH_EXAMPLE("controllers", TEXTS, controllers, 0, 0,
 	    "ctl1.example, ctl2.example, ctl3.example:7410",
 	    "List the controllers' agent addresses as HOST[:PORT]. The default "
-	    "port is 7410. An entry may be a comma-separated list."),
+	    "port is 7410. An entry may be a comma-separated list.", CONFIG_COMMON),
 	KEY("http-address", TEXT, http_address, "127.0.0.1:7420", 0, 0, "",
 	    "Serve the application API on this address. Empty disables it. A "
-	    "non-loopback address uses TLS with pki-dir."),
+	    "non-loopback address uses TLS with pki-dir.", CONFIG_COMMON),
 	KEY("grpc-address", TEXT, grpc_address, "", 0, 0, "",
 	    "Serve gRPC for proxies and OpenTelemetry on this address, such as "
 	    "127.0.0.1:7421, with the same authentication as http-address. "
-	    "Empty disables it."),
+	    "Empty disables it.", CONFIG_COMMON),
 	KEY_WITH_EXAMPLE("authz-routes", TEXTS, authz_routes, 0, 0,
 	    "/pay=payments, shop.example/cart=cart",
 	    "Map proxied requests that name no circuit to one, as "
-	    "HOST/PREFIX=CIRCUIT. An empty HOST matches any host.", CONFIG_RELOADABLE),
+	    "HOST/PREFIX=CIRCUIT. An empty HOST matches any host.", CONFIG_RELOADABLE,
+	    CONFIG_COMMON),
 	KEY_WITH_EXAMPLE("envoy-clusters", TEXTS, envoy_clusters, 0, 0,
 	    "payments_v2=payments",
 	    "Map Envoy clusters to circuits with a different name, as "
@@ -63,7 +64,7 @@ static const struct config_key agent_keys[] = {
 	KEY("http-tokens", PATH, http_tokens, "", 0, 0, "",
 	    "Read bearer tokens for remote applications from this file, one "
 	    "ROLE TOKEN [NAMESPACE] per line. A viewer can read; a caller can also check "
-	    "circuits and report. NAMESPACE limits the token to that namespace."),
+	    "circuits and report. NAMESPACE limits the token to that namespace.", CONFIG_COMMON),
 	KEY_WITH_EXAMPLE("http-hosts", TEXTS, http_hosts, 0, 0,
 	    "node-1.example",
 	    "Accept these names in the Host header, in addition to the names "
@@ -82,21 +83,21 @@ static const struct config_key agent_keys[] = {
 	KEY_WITH_EXAMPLE("labels", TEXTS, labels, 0, 0, "zone=a, role=scaler",
 	    "Set labels, as NAME=VALUE, by which targets select their "
 	    "actuator. The label zone sets the agent's zone. Agents with the same "
-	    "label failover take turns at syncing custom resources."),
+	    "label failover take turns at syncing custom resources.", CONFIG_COMMON),
 	KEY_WITH_EXAMPLE("scale-command", WORDS, scale_command, 0, 0,
 	    "/usr/local/bin/scale",
-	    "Run this command to set a target's replica count.", CONFIG_RELOADABLE),
-	KEY("scale-directory", PATH, scale_directory, "", 0, 0, "",
+	    "Run this command to set a target's replica count.", CONFIG_RELOADABLE, CONFIG_COMMON),
+	KEY("scale-dir", PATH, scale_directory, "", 0, 0, "",
 	    "Write each target's desired state to "
 	    "REGION/NAMESPACE/KIND/NAME.json in this directory."),
 	KEY_WITH_EXAMPLE("observe-command", WORDS, observe_command, 0, 0,
 	    "/usr/local/bin/count-replicas",
 	    "Run this command to count replicas. It prints {\"replicas\":N} or "
-	    "{\"replicas\":N,\"ready\":M}.", CONFIG_RELOADABLE),
+	    "{\"replicas\":N,\"ready\":M}.", CONFIG_RELOADABLE, CONFIG_COMMON),
 	KEY_WITH_EXAMPLE("scale-namespaces", TEXTS, scale_namespaces, 0, 0, "shop, billing",
-	    "Run commands, pools and scale-directory only for the targets of these "
+	    "Run commands, pools and scale-dir only for the targets of these "
 	    "namespaces, or of all for *. If it is empty, only an author of the whole "
-	    "region can assign a target to this agent."),
+	    "region can assign a target to this agent.", CONFIG_COMMON),
 	{ .name = "pools",
 	    .type = CONFIG_TREE,
 	    .offset = offsetof(struct agent_config, pools),
@@ -107,7 +108,8 @@ static const struct config_key agent_keys[] = {
 	    .example = "#- target: checkout\n"
 		       "#  unit: checkout@.service  # or command: checkout --port {port}\n"
 		       "#  port: 8001\n"
-		       "#  haproxy: /run/haproxy/regent.sock  # or nginx: FILE\n" },
+		       "#  haproxy: /run/haproxy/regent.sock  # or nginx: FILE\n",
+	    CONFIG_COMMON },
 	{ .name = "plugins",
 	    .type = CONFIG_TREE,
 	    .offset = offsetof(struct agent_config, plugins),
@@ -117,11 +119,11 @@ static const struct config_key agent_keys[] = {
 	    .example = "#- name: aws\n"
 		       "#  command: [regent-plugin-aws, --region, eu-west-1]\n"
 		       "#  namespaces: [shop]  # whose targets may use it\n",
-	    CONFIG_RELOADABLE },
+	    CONFIG_RELOADABLE, CONFIG_COMMON },
 	KEY("kubernetes", BOOL, kubernetes, "false", 0, 0, "",
 	    "Scale and observe targets through the Kubernetes scale "
 	    "subresource. A target is REGION/NAMESPACE/KIND/NAME, where KIND "
-	    "is the lowercase singular, such as deployment or rollout."),
+	    "is the lowercase singular, such as deployment or rollout.", CONFIG_COMMON),
 	KEY_WITH_EXAMPLE("kubernetes-namespaces", TEXTS, kubernetes_namespaces, 0, 0,
 	    "shop, billing",
 	    "Watch only these namespaces, so that a Role in each suffices. An "
@@ -142,7 +144,7 @@ static const struct config_key agent_keys[] = {
 	KEY("kubernetes-resources", BOOL, kubernetes_resources, "false", 0, 0, "",
 	    "Sync ScalingTarget, Circuit and PolicyBundle resources into this "
 	    "region. Requires kubernetes, and this agent in the controllers' "
-	    "resource-agents."),
+	    "resource-agents.", CONFIG_COMMON),
 	KEY("kubernetes-resource-limit", NUMBER, resources_per_namespace, "2000", 1,
 	    100000, "",
 	    "Sync at most this many resources of each kind from one namespace."),
@@ -175,24 +177,25 @@ static const struct config_key agent_keys[] = {
 		    "cgroup, process or machine sources.",
 	    .example = collectors_example,
 	    .paths = (const char *const[]){ "socket", "path", "pid_file", NULL },
-	    CONFIG_RELOADABLE },
+	    CONFIG_RELOADABLE, CONFIG_COMMON },
 #include "opa/decision_log/config_keys.def"
 #include "daemon/otlp_config_keys.def"
 	KEY("pki-dir", PATH, pki_dir, "", 0, 0, "",
-	    "Read this agent's certificate from this directory (see regent pki "
-	    "issue). Without one, controllers are not authenticated."),
+	    "Read this agent's certificate from this directory (see regent auth "
+	    "cert issue). Without one, controllers are not authenticated.", CONFIG_COMMON),
 	KEY("join-token", TEXT, join_token, "", 0, 0, "",
-	    "Enroll with this token from regent agent token at the first "
+	    "Enroll with this token from regent cluster agent token at the first "
 	    "start. The certificate is stored in pki-dir, or in the "
-	    "subdirectory pki of data-dir."),
+	    "subdirectory pki of data-dir.", CONFIG_COMMON),
 	KEY("join-token-file", PATH, join_token_file, "", 0, 0, "",
-	    "Read join-token from this file, which keeps it out of the command line."),
+	    "Read join-token from this file, which keeps it out of the command line.",
+	    CONFIG_COMMON),
 	KEY("insecure", BOOL, insecure, "false", 0, 0, "",
 	    "Allow unencrypted traffic on non-loopback addresses."),
 	KEY("log-format", TEXT, log_format, "text", 0, 0, "",
-	    "Log to standard error as text (logfmt) or json.", CONFIG_RELOADABLE),
+	    "Log to standard error as text (logfmt) or json.", CONFIG_RELOADABLE, CONFIG_COMMON),
 	KEY("verbose", BOOL, verbose, "false", 0, 0, "", "Log debug messages.",
-	    CONFIG_RELOADABLE),
+	    CONFIG_RELOADABLE, CONFIG_COMMON),
 	{ 0 },
 };
 
@@ -274,7 +277,7 @@ const struct config_program agent_program = {
 	    "previous, observed, ready, revision, generation, token, reason, "
 	    "time) and must be idempotent. revision increases with each "
 	    "decision. token is a fencing token: a hook should refuse one that "
-	    "is lower than any it has seen. --scale-directory writes the same "
+	    "is lower than any it has seen. --scale-dir writes the same "
 	    "document to a file atomically. --observe-command prints "
 	    "{\"replicas\":N}, or {\"replicas\":N,\"ready\":M} if it knows "
 	    "how many replicas are ready.\n\nWith --kubernetes, no commands "

@@ -332,7 +332,7 @@ on_error(void *owner, const char *namespace, enum err e, const char *message)
 	UNUSED(namespace);
 	log_warn_ratelimited(&type->warning, "cannot watch custom resources: kind=%s error=%s",
 	    type->name, e != ERR_NOTFOUND ? message :
-	    "the CRD is missing; install it with `regent crds | kubectl apply -f -`");
+	    "the CRD is missing; install it with `regent cluster crds | kubectl apply -f -`");
 }
 
 void

@@ -207,7 +207,7 @@ add_target_conditions(struct status_ctx *c, const struct row_target *row,
 		add_notable(c, "Paused", "True", "Spec", "paused by the spec");
 	else if (row->override.known)
 		add_override(c, &row->override,
-		    row->override.kind == ROW_OVERRIDE_SET ? "set" : "paused", "target resume");
+		    row->override.kind == ROW_OVERRIDE_SET ? "set" : "paused", "target release");
 	else if (has_problem(w, "Paused"))
 		add_notable(c, "Paused", "True", w->reason, w->message);
 	else

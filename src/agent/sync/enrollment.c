@@ -1,6 +1,6 @@
 /* Certificate bootstrap with a join token, and automatic certificate renewal.
  *
- * With a one-time token from `regent agent token`, the agent generates a key
+ * With a one-time token from `regent cluster agent token`, the agent generates a key
  * and sends a certificate signing request (CSR) before it does anything else.
  * net/pki/enrollment.c describes the mutual authentication. While no controller
  * responds it retries with exponential backoff, which is safe because the key
@@ -193,7 +193,7 @@ plan_token(struct arena *arena, struct agent_config *config, struct enrollment_p
 	secret = strchr(config->join_token, '#');
 	if (secret == NULL || pki_token_read(str_from_c(secret + 1), &plan->token, NULL) != OK)
 		return err_set(diag, ERR_INVAL, "join-token: invalid token: "
-		    "expected URL#SECRET, as printed by regent agent token");
+		    "expected URL#SECRET, as printed by regent cluster agent token");
 	if (plan->has_certificate &&
 	    is_token_used(used_token(arena, config->pki_dir, &plan->token)))
 		return OK;

@@ -421,7 +421,8 @@ reporter_open(struct agent_sync *sync)
 	    (is_remote(runtime->config->http_address) || is_remote(runtime->config->grpc_address));
 	if (is_unverifiable(sync))
 		log_warn("applications cannot verify this agent, because its certificate has no "
-		    "host name: path=%s advice=replace it with one from regent pki issue --host",
+		    "host name: path=%s advice=replace it with one from "
+		    "regent auth cert issue --host",
 		    runtime->config->pki_dir);
 	for (size_t i = 0; i < runtime->n_controllers; i++)
 		sync->reporter->queues[i].client = sp_requester_new(runtime->loop,

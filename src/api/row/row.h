@@ -48,7 +48,7 @@ enum { SCALE_REPLICAS_MAX = 100000 }; /* the largest count in a spec, decision o
 #define ROW_OVERRIDE_KINDS(X) /* kinds of target override */ \
 	X(OVERRIDE_PAUSE, "pause") X(OVERRIDE_SET, "set")
 #define ROW_SIZES(X) /* what a target's desired count is based on */ \
-	X(SIZE_CONFIRMED, "confirmed") /* an observation, or `target set` */ \
+	X(SIZE_CONFIRMED, "confirmed") /* an observation, or `target override --replicas` */ \
 	X(SIZE_PROVISIONAL, "provisional") /* applies while nothing is observed */ \
 	X(SIZE_OUTDATED, "outdated") /* a backup, or an override that has ended */ \
 	X(SIZE_UNKNOWN, "unknown") /* nothing: the count is a placeholder */

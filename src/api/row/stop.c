@@ -53,7 +53,7 @@ const char *
 stop_end_command(struct arena *arena, struct str key)
 {
 	return arena_printf(arena, "regent %s%s%s%s",
-	    stop_kind(key) == ROW_CIRCUIT ? "circuit release" : "target resume",
+	    stop_kind(key) == ROW_CIRCUIT ? "circuit release" : "target release",
 	    str_starts_with(key, STR("*/*/")) ? " --all" : "",
 	    part_text(arena, " --region ", region_key_region(key)),
 	    part_text(arena, " --namespace ", region_key_namespace(key)));

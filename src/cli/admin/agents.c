@@ -1,10 +1,10 @@
-/* regent agent: list registered agents with their liveness, and unregister them. */
+/* regent cluster agent: list registered agents with their liveness, and unregister them. */
 #include "api/row/row.h"
 #include "base/region_key.h"
 #include "cli/admin/resource.h"
 
 static enum exit_code
-run_agent_list(const struct call *call)
+run_cluster_agent_list(const struct call *call)
 {
 	static const struct show_column columns[] = {
 		{ "AGENT", "agent", false },
@@ -52,7 +52,7 @@ args_in_region(const struct call *call, struct str region)
 }
 
 static enum exit_code
-run_agent_show(const struct call *call)
+run_cluster_agent_show(const struct call *call)
 {
 	const struct resource_options *options = call->options;
 	struct value found = VALUE_UNDEF;
@@ -78,13 +78,13 @@ run_agent_show(const struct call *call)
 	}
 	if (!value_defined(found))
 		return client_error(EXIT_NOTFOUND, "there is no agent %s: see "
-		    "`regent agent list`", call->args[0]);
+		    "`regent cluster agent list`", call->args[0]);
 	show_value(&options->client, found);
 	return EXIT_OK;
 }
 
 static enum exit_code
-run_agent_delete(const struct call *call)
+run_cluster_agent_delete(const struct call *call)
 {
 	const struct resource_options *options = call->options;
 	struct value result = VALUE_UNDEF;
@@ -103,9 +103,10 @@ run_agent_delete(const struct call *call)
 static const struct option show_options[] = { CLIENT_OPTIONS, OPTION_REGION_OR_ALL,
 	CLIENT_OPTION_STALE, { 0 } };
 
-RESOURCE_COMMAND(agent_list, "agent list", "", 0, "List agents", resource_list_table);
-RESOURCE_COMMAND(agent_show, "agent show", "AGENT", 1,
+RESOURCE_COMMAND(cluster_agent_list, "cluster agent list", "", 0, "List agents",
+    resource_list_table);
+RESOURCE_COMMAND(cluster_agent_show, "cluster agent show", "AGENT", 1,
     "Show an agent, given as REGION/ID or by a unique ID", show_options);
-RESOURCE_COMMAND(agent_delete, "agent delete", "AGENT", 1,
+RESOURCE_COMMAND(cluster_agent_delete, "cluster agent delete", "AGENT", 1,
     "Unregister an agent and revoke its certificates",
     resource_scoped_change_table);

@@ -36,7 +36,7 @@ static const struct option apply_table[] = {
 	    "Delete objects that are owned by --name and no longer appear in "
 	    "the files",
 	    NULL },
-	{ "note", 'n', OPTION_TEXT, AT(note), "TEXT",
+	{ "note", 0, OPTION_TEXT, AT(note), "TEXT",
 	    "Record a reason in the audit log", NULL },
 	OPTION_APPROVE(AT(approve)),
 	OPTION_NEW_REGION(AT(new_region)), CLIENT_OPTIONS, { 0 }

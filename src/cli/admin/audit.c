@@ -1,4 +1,4 @@
-/* regent audit list: prints the audit log. Derives a field-by-field diff for each
+/* regent cluster audit list: prints the audit log. Derives a field-by-field diff for each
  * put from the previous put of the same object. */
 #include "api/row/row.h"
 #include "cli/admin/manifests.h"
@@ -159,8 +159,8 @@ run_audit_list(const struct call *call)
 	return EXIT_OK;
 }
 
-const struct command command_audit_list = {
-	.name = "audit list",
+const struct command command_cluster_audit_list = {
+	.name = "cluster audit list",
 	.arguments = "",
 	.summary = "List audit log entries, newest first",
 	.options = audit_table,

@@ -1,4 +1,4 @@
-/* regent audit verify: verifies the hash chain of the stored audit log or of an
+/* regent cluster audit verify: verifies the hash chain of the stored audit log or of an
  * export. */
 #include <stdlib.h>
 
@@ -141,8 +141,8 @@ run_audit_verify(const struct call *call)
 	return EXIT_OK;
 }
 
-const struct command command_audit_verify = {
-	.name = "audit verify",
+const struct command command_cluster_audit_verify = {
+	.name = "cluster audit verify",
 	.arguments = "[FILE]",
 	.args_max = 1,
 	.summary = "Verify the hash chain of the audit log",

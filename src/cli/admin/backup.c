@@ -1,4 +1,4 @@
-/* regent backup and regent restore: snapshot the cluster state to a checksummed
+/* regent cluster backup and regent cluster restore: snapshot the cluster state to a checksummed
  * file, and restore it for disaster recovery. */
 #include <errno.h>
 #include <fcntl.h>
@@ -29,7 +29,7 @@ static const struct backup_options defaults = {
 
 static const struct option backup_table[] = { CLIENT_OPTIONS, { 0 } };
 static const struct option restore_table[] = { CLIENT_OPTIONS,
-	{ "note", 'n', OPTION_TEXT, offsetof(struct backup_options, note),
+	{ "note", 0, OPTION_TEXT, offsetof(struct backup_options, note),
 	    "TEXT", "Record a reason in the audit log", NULL },
 	{ "restore-roles", 0, OPTION_FLAG,
 	    offsetof(struct backup_options, restore_roles), NULL,
@@ -261,8 +261,8 @@ confirm_restore(const struct call *call, const struct wire_backup *header)
 		return true;
 	clock_format_rfc3339(header->time, time);
 	buf_printf(&out, "This discards all changes made since %s to bundles, "
-	    "data, roles,\nsigning keys, targets and circuits. Run regent "
-	    "backup first to keep them.\nRestore this backup? [y/N] ", time);
+	    "data, roles,\nsigning keys, targets and circuits. To keep them, run\n"
+	    "regent cluster backup first. Restore this backup? [y/N] ", time);
 	command_print_error(&out);
 	buf_fini(&out);
 	return fgets(line, sizeof(line), stdin) != NULL &&
@@ -372,8 +372,8 @@ run_restore(const struct call *call)
 
 /* -- Command definitions -------------------------------------------------- */
 
-const struct command command_backup = {
-	.name = "backup",
+const struct command command_cluster_backup = {
+	.name = "cluster backup",
 	.arguments = "FILE",
 	.args_min = 1,
 	.args_max = 1,
@@ -390,8 +390,8 @@ const struct command command_backup = {
 	.run = run_backup,
 };
 
-const struct command command_restore = {
-	.name = "restore",
+const struct command command_cluster_restore = {
+	.name = "cluster restore",
 	.arguments = "FILE",
 	.args_min = 1,
 	.args_max = 1,

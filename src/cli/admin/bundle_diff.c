@@ -9,14 +9,11 @@
 struct diff_options {
 	struct client_options client;
 	const char *region;
-	bool text;
 };
 
 static const struct option diff_table[] = {
 	{ "region", 'r', OPTION_TEXT, offsetof(struct diff_options, region),
 	    "REGION", "Compare bundles of this region", NULL },
-	{ "text", 0, OPTION_FLAG, offsetof(struct diff_options, text), NULL,
-	    "Show only the file differences and skip the backtest", NULL },
 	CLIENT_OPTIONS,
 	CLIENT_OPTION_STALE,
 	{ 0 },
@@ -129,7 +126,7 @@ run_bundle_diff(const struct call *call)
 	if (code != EXIT_OK)
 		return code;
 	write_all(call, before, from, after, to, &out);
-	if (out.len != 0 && !options->text)
+	if (out.len != 0)
 		replayed = replay_version(&options->client, call->arena,
 		    options->region, from, arena_printf(call->arena, "%" PRIu64, to),
 		    &backtest_text);

@@ -4,7 +4,7 @@
 #include "opa/bundle/bundle.h"
 
 #define OPTION_VERSION \
-	{ "version", 'v', OPTION_ORDINAL, AT(version), "N", \
+	{ "version", 0, OPTION_ORDINAL, AT(version), "N", \
 	    "Select this bundle version", NULL }
 
 static const struct option push_table[] = { CLIENT_OPTIONS, OPTION_REGION,
@@ -23,10 +23,12 @@ static const struct option push_table[] = { CLIENT_OPTIONS, OPTION_REGION,
 static const struct option pull_table[] = { CLIENT_OPTIONS, OPTION_REGION,
 	OPTION_NEW_REGION(AT(new_region)),
 	OPTION_IF_REVISION(AT(if_revision)), OPTION_NOTE,
-	{ "every", 'e', OPTION_DURATION, AT(every_ns), "TIME",
+	{ "interval", 0, OPTION_DURATION, AT(every_ns), "DURATION",
 	    "Poll at this interval, such as 30s, 5m or 1h (default 1m)", NULL },
-	{ "stop", 0, OPTION_FLAG, AT(stop), NULL,
-	    "Stop polling and keep the active version", NULL }, { 0 } };
+	{ 0 } };
+
+static const struct option source_delete_table[] = { CLIENT_OPTIONS, OPTION_REGION,
+	OPTION_IF_REVISION(AT(if_revision)), OPTION_NOTE, { 0 } };
 
 static const struct option version_table[] = { CLIENT_OPTIONS, OPTION_REGION,
 	OPTION_IF_REVISION(AT(if_revision)), OPTION_NOTE, OPTION_VERSION,
@@ -126,16 +128,8 @@ run_bundle_source_set(const struct call *call)
 {
 	const struct resource_options *options = call->options;
 
-	/* The deprecated `bundle source set` lists the sources if it has no URL. */
-	if (call->n_args == 0 && !options->stop)
-		return run_bundle_source_list(call);
 	if (options->region == NULL)
 		return command_usage(call->command, "--region is required");
-	if (call->n_args != 0 && options->stop)
-		return command_usage(call->command, "--stop cannot be combined "
-		    "with a URL");
-	if (options->stop)
-		return resource_call_and_print(call, "bundle pull stop", NO_FIELDS);
 	return resource_call_and_print(call, "bundle pull", (struct wire_field[]){
 	    { "url", value_string_c(call->args[0]) },
 	    { "every_ns", value_int(options->every_ns) },
@@ -170,6 +164,12 @@ run_in_region(const struct call *call, const char *cmd)
 		return command_usage(call->command, "--region is required");
 	return resource_call_and_print(call, cmd, (struct wire_field[]){
 	    { "approve", wire_text_c(options->confirm.rollout.approve) }, { NULL, VALUE_UNDEF } });
+}
+
+static enum exit_code
+run_bundle_source_delete(const struct call *call)
+{
+	return run_in_region(call, "bundle pull stop");
 }
 
 static enum exit_code
@@ -210,14 +210,14 @@ RESOURCE_COMMAND_ABOUT(bundle_push, "bundle push", "DIR|FILE.tar.gz", 1,
     "is 1m.");
 const struct command command_bundle_source_set = {
 	.name = "bundle source set",
-	.arguments = "[URL]",
+	.arguments = "URL",
+	.args_min = 1,
 	.args_max = 1,
 	.summary = "Poll a URL for a region's bundle",
 	.about = "The leader polls the URL, then validates, stores and "
 	    "activates each new bundle as bundle push does. If a bundle "
 	    "cannot be fetched or is rejected, the active version is kept. "
-	    "Without a URL, the command lists the configured sources and "
-	    "their last errors. A version that an operator pushes, activates "
+	    "A version that an operator pushes, activates "
 	    "or rolls back to stays active until the URL serves a new "
 	    "bundle. Bearer tokens for the server come from the controller's "
 	    "pull-tokens setting.",
@@ -227,6 +227,8 @@ const struct command command_bundle_source_set = {
 	.run = run_bundle_source_set,
 };
 
+RESOURCE_COMMAND(bundle_source_delete, "bundle source delete", "", 0,
+    "Stop polling, and keep the active version", source_delete_table);
 RESOURCE_COMMAND(bundle_source_list, "bundle source list", "", 0,
     "List bundle sources and their last errors", resource_list_table);
 RESOURCE_COMMAND(bundle_list, "bundle list", "", 0, "List bundle versions", resource_list_table);

@@ -2,6 +2,8 @@
  * remove their overrides. */
 #include "cli/admin/resource.h"
 
+static const struct option override_table[] = { CLIENT_OPTIONS, OPTIONS_OVERRIDE, { 0 } };
+
 static enum exit_code
 run_circuit_put(const struct call *call)
 {
@@ -43,7 +45,7 @@ run_circuit_delete(const struct call *call)
 }
 
 static enum exit_code
-run_circuit_force(const struct call *call)
+run_circuit_override(const struct call *call)
 {
 	return resource_override(call, ROW_CIRCUIT, value_string_c(call->args[call->n_args - 1]));
 }
@@ -57,8 +59,9 @@ run_circuit_release(const struct call *call)
 #define run_explain_circuit resource_explain
 
 RESOURCE_COMMAND_ABOUT(circuit_put, "circuit put", "KEY FILE", 2,
-    "Create or replace a circuit (REGION/NAMESPACE/circuit/NAME) from YAML or JSON",
+    "Create or replace a circuit from YAML or JSON",
     resource_put_table,
+    "KEY is REGION/NAMESPACE/circuit/NAME. "
     "An edit is held if it would open the circuit, set a timeout or concurrency limit that "
     "its calls exceed, or make an outage worse with more retries or a removed limit. A new "
     "circuit is held only if recent calls under its key exceed its limits. " HELD_SPEC_ABOUT);
@@ -66,9 +69,10 @@ RESOURCE_COMMAND(circuit_list, "circuit list", "", 0, "List circuits", resource_
 RESOURCE_COMMAND(circuit_show, "circuit show", "KEY", 1, "Show a circuit", resource_read_table);
 RESOURCE_COMMAND(circuit_delete, "circuit delete", "KEY", 1, "Delete a circuit",
     resource_delete_table);
-RESOURCE_STOP_COMMAND(circuit_force, "circuit force", "[KEY] open|closed", 2,
-    "Force a circuit open or closed, or allow the calls of many", resource_stop_table);
+RESOURCE_STOP_COMMAND(circuit_override, "circuit override", "[KEY] open|closed", 2,
+    "Force a circuit open or closed; --all closed is the emergency stop", override_table,
+    "An open circuit rejects all calls, and a closed one allows them. ");
 RESOURCE_STOP_COMMAND(circuit_release, "circuit release", "[KEY]", 1,
-    "Remove a circuit's override, or end an emergency stop", resource_end_stop_table);
+    "End an override or an emergency stop", resource_release_table, "");
 RESOURCE_COMMAND(explain_circuit, "explain circuit", "KEY", 1,
     "Explain why a circuit is open or closed", resource_explain_table);

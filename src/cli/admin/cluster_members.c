@@ -1,4 +1,4 @@
-/* regent cluster add, remove, transfer-leader and recover: Raft membership
+/* regent cluster member add|remove, transfer-leader and recover: Raft membership
  * changes, leadership transfer and recovery from quorum loss. */
 #include <inttypes.h>
 #include <stdio.h>
@@ -12,7 +12,7 @@ struct members_options {
 };
 
 static const struct option change_table[] = { CLIENT_OPTIONS,
-	{ "note", 'n', OPTION_TEXT, offsetof(struct members_options, note),
+	{ "note", 0, OPTION_TEXT, offsetof(struct members_options, note),
 	    "TEXT", "Record a reason in the audit log", NULL },
 	{ 0 } };
 static const struct option plain_table[] = { CLIENT_OPTIONS, { 0 } };
@@ -53,10 +53,15 @@ run_add(const struct call *call)
 }
 
 static enum exit_code
-run_with_id(const struct call *call)
+run_remove(const struct call *call)
 {
-	return send_request(call, call->command->name,
-	    call->n_args == 0 ? NULL : call->args[0], NULL);
+	return send_request(call, "cluster remove", call->args[0], NULL);
+}
+
+static enum exit_code
+run_recover(const struct call *call)
+{
+	return send_request(call, "cluster recover", NULL, NULL);
 }
 
 static enum exit_code
@@ -80,14 +85,14 @@ run_transfer_leader(const struct call *call)
 		.run = run_, \
 	}
 
-MEMBERS(cluster_add, "cluster add", "ID HOST:PORT", 2, 2, run_add, change_table,
+MEMBERS(cluster_member_add, "cluster member add", "ID HOST:PORT", 2, 2, run_add, change_table,
     "Add a member to the cluster",
     "On the new host, run regentd join once to initialize the data directory, "
     "then start regentd as usual. Run this command before or after that. The "
     "member joins as a learner and becomes a voter automatically when it has "
     "caught up; regent cluster status shows its progress. The ID of a "
     "removed member can be reused with a new certificate.");
-MEMBERS(cluster_remove, "cluster remove", "ID", 1, 1, run_with_id, change_table,
+MEMBERS(cluster_member_remove, "cluster member remove", "ID", 1, 1, run_remove, change_table,
     "Remove a member from the cluster",
     "The request is rejected if the remaining members would not form a quorum. "
     "A leader transfers leadership first. The removed member shuts down and "
@@ -98,7 +103,7 @@ MEMBERS(cluster_transfer_leader, "cluster transfer-leader", "[ID]", 0, 1,
     plain_table, "Transfer leadership to another member",
     "Without an ID, the leader chooses the best candidate. A controller also "
     "transfers leadership automatically when it shuts down.");
-MEMBERS(cluster_recover, "cluster recover", "", 0, 0, run_with_id, plain_table,
+MEMBERS(cluster_recover, "cluster recover", "", 0, 0, run_recover, plain_table,
     "Recover from permanent quorum loss with a single member",
     "Use this command only if a majority of the members is permanently lost. "
     "Run it against a surviving member, preferably the one with the highest "

@@ -146,9 +146,6 @@ confirm_and_call(const struct confirm_options *confirm,
 
 	if (code != EXIT_OK)
 		return code;
-	if (confirm->change != UINT64_MAX)
-		args = value_object_with(arena, args, value_string_c("max_change_percent"),
-		    wire_u64(arena, confirm->change));
 	code = client_call(options, arena, cmd, !stop_on_warning ? args :
 	    value_object_with(arena, args, value_string_c("stop_on_difference"),
 	    value_bool(true)), body, &result);

@@ -12,19 +12,17 @@ enum { CONFIRM_TIMEOUT_S = 60 };
 
 struct confirm_options {
 	bool yes, strict, dry_run;
-	uint64_t change; /* UINT64_MAX if unset */
 	struct rollout_flags rollout;
 };
 
 /* Option table rows for the struct confirm_options `member` of `type`. */
+#define CONFIRM_OPTION_STRICT(type, member) \
+	{ "strict", 0, OPTION_FLAG, offsetof(type, member.strict), NULL, \
+	    "Abort if the dry run reports any warning", NULL }
 #define CONFIRM_OPTIONS(type, member) \
 	{ "yes", 'y', OPTION_FLAG, offsetof(type, member.yes), NULL, \
 	    "Do not prompt for confirmation; this approves no held change", NULL }, \
-	{ "strict", 0, OPTION_FLAG, offsetof(type, member.strict), NULL, \
-	    "Abort if the dry run reports any warning", NULL }, \
-	{ "max-change-percent", 0, OPTION_NUMBER, offsetof(type, member.change), \
-	    "PERCENT", "Warn if a replica count changes by more than this " \
-	    "percentage (default 50)", NULL }
+	CONFIRM_OPTION_STRICT(type, member)
 
 /* The option of the commands that put specs or delete bundles. */
 #define OPTION_APPROVE(offset) \

@@ -1,4 +1,4 @@
-/* regent context: list, select, create and delete named cluster connections. */
+/* regent auth context: list, select, create and delete named cluster connections. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
@@ -288,8 +288,8 @@ static const struct option set_table[] = { CLIENT_OPTIONS_ENDPOINT,
 	{ 0 } };
 
 #define CONTEXT(ident, word, arguments_, n, summary_, about_, table) \
-	const struct command command_context_##ident = { \
-		.name = "context " word, \
+	const struct command command_auth_context_##ident = { \
+		.name = "auth context " word, \
 		.arguments = arguments_, \
 		.args_min = n, \
 		.args_max = n, \

@@ -22,12 +22,12 @@ struct data_options {
 	    "Select the documents of this region (default: those shared by all " \
 	    "regions)", NULL }
 #define OPTION_NOTE \
-	{ "note", 'n', OPTION_TEXT, AT(note), "TEXT", \
+	{ "note", 0, OPTION_TEXT, AT(note), "TEXT", \
 	    "Record a reason in the audit log", NULL }
 #define OPTION_VERSION(help) { "version", 0, OPTION_NUMBER, AT(version), "N", help, NULL }
 #define CHANGE_OPTIONS \
 	CLIENT_OPTIONS, OPTION_REGION, OPTION_IF_REVISION(AT(if_revision)), OPTION_NOTE, \
-	CONFIRM_OPTIONS(struct data_options, confirm), \
+	CONFIRM_OPTION_STRICT(struct data_options, confirm), \
 	{ "dry-run", 0, OPTION_FLAG, AT(confirm.dry_run), NULL, \
 	    "Show the effect on decisions, and change nothing", NULL }, \
 	{ "approve", 0, OPTION_TEXT, AT(approve), "REASON", \
@@ -47,8 +47,8 @@ static const struct option rollback_table[] = { CLIENT_OPTIONS, OPTION_REGION,
 static const struct option approve_table[] = { CLIENT_OPTIONS, OPTION_REGION,
 	OPTION_VERSION("Fail unless this version is the held one"),
 	OPTION_IF_REVISION(AT(if_revision)),
-	{ "reason", 0, OPTION_TEXT, AT(note), "TEXT",
-	    "Record why the change is intended (required)", NULL }, { 0 } };
+	{ "note", 0, OPTION_TEXT, AT(note), "TEXT",
+	    "Record a reason in the audit log (required)", NULL }, { 0 } };
 static const struct option reject_table[] = { CLIENT_OPTIONS, OPTION_REGION,
 	OPTION_VERSION("Fail unless this version is the held one"),
 	OPTION_IF_REVISION(AT(if_revision)), OPTION_NOTE, { 0 } };
@@ -60,14 +60,13 @@ static const struct option put_table[] = { CHANGE_OPTIONS,
 static const struct option pull_table[] = { CLIENT_OPTIONS, OPTION_REGION,
 	OPTION_NEW_REGION(AT(new_region)),
 	OPTION_IF_REVISION(AT(if_revision)), OPTION_NOTE,
-	{ "every", 'e', OPTION_DURATION, AT(every_ns), "TIME",
+	{ "interval", 0, OPTION_DURATION, AT(every_ns), "DURATION",
 	    "Poll at this interval, such as 30s, 5m or 1h (default 5m)", NULL },
 	{ 0 } };
 
 static const struct data_options defaults = {
 	.every_ns = 300 * NS_PER_S,
 	.if_revision = UINT64_MAX,
-	.confirm.change = UINT64_MAX,
 };
 
 /* Returns the request arguments from the flags and PATH, merged with `extra`. */
@@ -203,7 +202,7 @@ run_data_approve(const struct call *call)
 	const struct data_options *options = call->options;
 
 	if (options->note == NULL || options->note[0] == '\0')
-		return command_usage(call->command, "--reason is required");
+		return command_usage(call->command, "--note is required");
 	return call_and_print(call, "data approve", VALUE_UNDEF, STR(""));
 }
 
@@ -276,7 +275,7 @@ run_data_list(const struct call *call)
 	"previous one is kept. " ABOUT_HOLD
 #define ABOUT_HOLD \
 	"A dry run compares the decisions before and after the change. A change that would " \
-	"collapse a target, open a circuit or break an evaluation is held, even with --yes: " \
+	"collapse a target, open a circuit or break an evaluation is held: " \
 	"it is stored without effect until data approve, and the command fails. " \
 	"The default timeout is 1m."
 

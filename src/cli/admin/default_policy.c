@@ -23,8 +23,8 @@ default_policy_run(const struct call *call)
 	return EXIT_OK;
 }
 
-const struct command command_default_policy = {
-	.name = "default-policy",
+const struct command command_policy_default = {
+	.name = "policy default",
 	.arguments = "",
 	.summary = "Print the built-in scaling policy",
 	.about =

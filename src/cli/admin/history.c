@@ -1,4 +1,4 @@
-/* regent history: exports the decision history of a target or circuit as a
+/* regent target|circuit history: exports the decision history of a target or circuit as a
  * table, JSON, CSV or SVG. */
 #include <math.h>
 
@@ -17,12 +17,12 @@ struct history_options {
 	bool all;
 };
 
-enum { OUTPUT_TABLE, OUTPUT_JSON, OUTPUT_CSV, OUTPUT_SVG };
-static const char *const outputs[] = { "table", "json", "csv", "svg", NULL };
+enum { OUTPUT_TABLE, OUTPUT_CSV, OUTPUT_SVG, OUTPUT_JSON /* from --json */ };
+static const char *const outputs[] = { "text", "csv", "svg", NULL };
 
 #define AT(field) offsetof(struct history_options, field)
 static const struct option history_table[] = {
-	{ "since", 0, OPTION_DURATION, AT(since_ns), "TIME",
+	{ "since", 0, OPTION_DURATION, AT(since_ns), "DURATION",
 	    "Show this period, such as 30m or 7d (default 24h)", NULL },
 	{ "output", 'o', OPTION_CHOICE, AT(output), "FORMAT",
 	    "Set the output format",
@@ -238,7 +238,7 @@ run_history(const struct call *call)
 {
 	const struct history_options *options = call->options;
 	const char *key;
-	bool circuit = call->command == &command_history_circuit;
+	bool circuit = call->command == &command_circuit_history;
 	int64_t begin_s = (clock_wall_ns() - options->since_ns) / NS_PER_S;
 	struct client_rows rows;
 	struct buf out = { 0 };
@@ -275,8 +275,8 @@ run_history(const struct call *call)
 }
 
 #define HISTORY(kind, summary_) \
-	const struct command command_history_##kind = { \
-		.name = "history " #kind, \
+	const struct command command_##kind##_history = { \
+		.name = #kind " history", \
 		.arguments = "KEY", \
 		.args_min = 1, \
 		.args_max = 1, \

@@ -1,4 +1,4 @@
-/* regent agent token: creates a single-use join token (bootstrap token) for
+/* regent cluster agent token: creates a single-use join token (bootstrap token) for
  * agent enrollment.
  *
  * The secret is generated locally. The request carries only a proof derived
@@ -18,9 +18,9 @@ struct token_options {
 };
 
 static const struct option token_table[] = { CLIENT_OPTIONS,
-	{ "for", 0, OPTION_DURATION, offsetof(struct token_options, for_ns),
-	    "TIME", "Set the token's lifetime (default 1h, at most 30d)", NULL },
-	{ "note", 'n', OPTION_TEXT, offsetof(struct token_options, note),
+	{ "valid", 0, OPTION_DURATION, offsetof(struct token_options, for_ns),
+	    "DURATION", "Set the token's lifetime (default 1h, at most 30d)", NULL },
+	{ "note", 0, OPTION_TEXT, offsetof(struct token_options, note),
 	    "TEXT", "Record a reason in the audit log", NULL },
 	{ 0 } };
 
@@ -82,8 +82,8 @@ token_run(const struct call *call)
 	    &token, result);
 }
 
-const struct command command_agent_token = {
-	.name = "agent token",
+const struct command command_cluster_agent_token = {
+	.name = "cluster agent token",
 	.arguments = "REGION/ID",
 	.args_min = 1,
 	.args_max = 1,
@@ -93,7 +93,7 @@ const struct command command_agent_token = {
 	    "and renews the certificate automatically. The token starts with "
 	    "the URL of the controller that created it; you can substitute "
 	    "another controller's URL. The controllers need an issuer "
-	    "(regent pki issuer) in their PKI directory, and agents must be "
+	    "(regent auth issuer init) in their PKI directory, and agents must be "
 	    "able to reach their http-address.",
 	.options = token_table,
 	.defaults = &token_defaults,

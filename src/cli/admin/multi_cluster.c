@@ -32,25 +32,25 @@ static const struct {
 } table[] = {
 	{ &command_status, READ },
 	{ &command_cluster_status, READ },
-	{ &command_region_list, READ },
+	{ &command_cluster_region_list, READ },
 	{ &command_bundle_list, READ },
 	{ &command_bundle_source_list, READ },
 	{ &command_rollout_status, READ },
 	{ &command_target_list, READ },
 	{ &command_circuit_list, READ },
 	{ &command_data_list, READ },
-	{ &command_agent_list, READ },
-	{ &command_signing_key_list, READ },
-	{ &command_role_list, READ },
-	{ &command_audit_list, READ },
+	{ &command_cluster_agent_list, READ },
+	{ &command_auth_signing_key_list, READ },
+	{ &command_auth_role_list, READ },
+	{ &command_cluster_audit_list, READ },
 	{ &command_bundle_push, GRADUAL },
 	{ &command_bundle_rollback, GRADUAL },
-	{ &command_target_pause, SET },
-	{ &command_target_resume, UNSET },
-	{ &command_circuit_force, SET },
+	{ &command_target_override, SET },
+	{ &command_target_release, UNSET },
+	{ &command_circuit_override, SET },
 	{ &command_circuit_release, UNSET },
-	{ &command_role_grant, SET },
-	{ &command_role_revoke, UNSET },
+	{ &command_auth_role_grant, SET },
+	{ &command_auth_role_revoke, UNSET },
 };
 
 enum state { DONE, PARTIAL, UNKNOWN, ABSENT, PENDING, SKIPPED };
@@ -130,7 +130,7 @@ fanout_new(const struct call *call, enum kind kind, struct fanout **ret)
 			.state = selected ? PENDING : SKIPPED };
 	}
 	return fanout->n != 0 ? EXIT_OK : client_error(EXIT_USAGE,
-	    "no contexts are configured; see regent context set");
+	    "no contexts are configured; see regent auth context set");
 }
 
 static size_t
@@ -550,7 +550,7 @@ run_each(struct fanout *fanout)
 
 	if (count(fanout, SKIPPED) == fanout->n)
 		return client_error(EXIT_USAGE, "no context lists the command's region; see "
-		    "regent context list");
+		    "regent auth context list");
 	if ((fanout->kind == SET || fanout->kind == UNSET) && count(fanout, PENDING) > 1)
 		run_in_prompt(fanout);
 	for (struct cluster *c = fanout->clusters; c < fanout->clusters + fanout->n; c++) {
@@ -624,29 +624,38 @@ is_same_endpoint(const struct context *a, const struct context *b)
 	return x.st_dev == y.st_dev && x.st_ino == y.st_ino;
 }
 
-/* Names the contexts that an emergency stop in one cluster, or its end, has left out. */
-static void
-warn_uncovered(const struct call *call, struct contexts *contexts)
+/* Names the contexts that an emergency stop in one cluster, or its end, has left out. Returns
+ * false if the command has missed its scope: one of them lists regions, and so belongs to the
+ * deployment, and no flag has asked for a single cluster. */
+static bool
+report_uncovered(const struct call *call, struct contexts *contexts)
 {
 	const struct context flags = client_flags(call->options);
 	const char *file = contexts_file(call->arena), *names = NULL;
-	const char *why = flags.socket != NULL ? "--socket" : flags.n_servers != 0 ? "--server" :
-	    flags.name != NULL ? "--context" : contexts_env_override();
+	const char *flag = flags.socket != NULL ? "--socket" : flags.n_servers != 0 ? "--server" :
+	    flags.name != NULL ? "--context" : NULL;
+	const char *why = flag != NULL ? flag : contexts_env_override();
 	struct diag diag = { 0 };
 	struct context used;
+	bool is_partial = false;
 
 	if (file == NULL || contexts_read(call->arena, file, contexts, &diag) != OK ||
 	    contexts_resolve(call->arena, &flags, &used, &diag) != OK)
-		return;
-	for (const struct context *c = contexts->items; c < contexts->items + contexts->n; c++)
-		if (!is_same_endpoint(c, &used) &&
-		    (flags.region == NULL || context_lists(c, str_from_c(flags.region))))
-			names = names == NULL ? c->name :
-			    arena_printf(call->arena, "%s, %s", names, c->name);
+		return true;
+	for (const struct context *c = contexts->items; c < contexts->items + contexts->n; c++) {
+		if (is_same_endpoint(c, &used) ||
+		    (flags.region != NULL && !context_lists(c, str_from_c(flags.region))))
+			continue;
+		names = names == NULL ? c->name :
+		    arena_printf(call->arena, "%s, %s", names, c->name);
+		is_partial |= flag == NULL && c->n_regions != 0;
+	}
 	if (names != NULL)
-		client_error(EXIT_OK, "warning: not sent to %s, because %s selects one cluster; "
-		    "to cover every cluster, use --context all instead", names,
-		    why != NULL ? why : "the context file");
+		client_error(EXIT_OK, "%snot sent to %s, because %s selects one cluster; to cover "
+		    "every cluster, use --context all%s", is_partial ? "" : "warning: ", names,
+		    why != NULL ? why : "the context file",
+		    is_partial ? "; if you mean one, use --context NAME" : " instead");
+	return !is_partial;
 }
 
 static enum exit_code
@@ -662,8 +671,9 @@ run_in_several(const struct call *call, enum kind kind)
 		code = call->command->run(call);
 		/* Only the commands of emergency stops have both this kind and --all. */
 		if ((kind == SET || kind == UNSET) && code != EXIT_USAGE &&
-		    options_find(call->command->options, "all") != NULL)
-			warn_uncovered(call, &fanout->contexts);
+		    options_find(call->command->options, "all") != NULL &&
+		    !report_uncovered(call, &fanout->contexts) && code == EXIT_OK)
+			code = EXIT_FAILED;
 		return code;
 	}
 	if (write != NULL && (write->version != 0 || write->if_revision != UINT64_MAX))

@@ -1,5 +1,5 @@
-/* regent pki: a minimal certificate authority that issues, renews and revokes X.509
- * certificates for members, agents and operators. */
+/* regent auth ca|issuer|cert|revocation: a minimal certificate authority that issues, renews and
+ * revokes X.509 certificates for members, agents and operators. */
 #include "cli/admin/resource.h"
 #include "net/pki/deny_list.h"
 
@@ -30,7 +30,7 @@ static const struct option init_table[] = {
 	    "NAME", "Set the cluster name in all certificates (default regent)",
 	    NULL },
 	{ "valid", 0, OPTION_DURATION, offsetof(struct init_options, valid_ns),
-	    "TIME", "Set the CA's validity period (default 3650d)", NULL },
+	    "DURATION", "Set the CA's validity period (default 3650d)", NULL },
 	{ 0 },
 };
 
@@ -58,12 +58,12 @@ init_run(const struct call *call)
 	return EXIT_OK;
 }
 
-const struct command command_pki_init = {
-	.name = "pki init",
+const struct command command_auth_ca_init = {
+	.name = "auth ca init",
 	.arguments = "CA_DIR",
 	.args_min = 1,
 	.args_max = 1,
-	.summary = "Create a certificate authority (CA) for a cluster",
+	.summary = "Create the certificate authority of a cluster's PKI",
 	.about = "Writes ca.pem and ca-key.pem to CA_DIR. No running program "
 	    "needs this directory. Make it readable only by administrators "
 	    "who issue certificates, and keep a backup in a safe place.",
@@ -85,7 +85,7 @@ static const struct option issue_table[] = {
 	    "NAME", "Add a DNS name or IP address (subject alternative name) "
 	    "for browsers and Prometheus", NULL },
 	{ "valid", 0, OPTION_DURATION,
-	    offsetof(struct issue_options, valid_ns), "TIME",
+	    offsetof(struct issue_options, valid_ns), "DURATION",
 	    "Set the certificate's validity period (default 365d)", NULL },
 	{ 0 },
 };
@@ -129,12 +129,12 @@ issue_run(const struct call *call)
 	return print_certificate(call, call->args[2]);
 }
 
-const struct command command_pki_issue = {
-	.name = "pki issue",
+const struct command command_auth_cert_issue = {
+	.name = "auth cert issue",
 	.arguments = "CA_DIR NAME PKI_DIR",
 	.args_min = 3,
 	.args_max = 3,
-	.summary = "Issue or renew a certificate for a member, agent or operator",
+	.summary = "Issue or renew the certificate in a PKI directory",
 	.about = "CA_DIR is the CA directory. NAME is member/NUMBER, "
 	    "agent/REGION/ID or operator/NAME. Writes ca.pem, cert.pem and "
 	    "key.pem to PKI_DIR, for use with --pki-dir. If PKI_DIR already has a "
@@ -157,7 +157,7 @@ static const struct option issuer_table[] = {
 	{ "region", 'r', OPTION_TEXT, offsetof(struct issuer_options, region),
 	    "REGION", "Restrict the issuer to agents of this region", NULL },
 	{ "valid", 0, OPTION_DURATION,
-	    offsetof(struct issuer_options, valid_ns), "TIME",
+	    offsetof(struct issuer_options, valid_ns), "DURATION",
 	    "Set the validity period of the issuer, which also limits its "
 	    "certificates (default 1825d)",
 	    NULL },
@@ -188,55 +188,22 @@ issuer_run(const struct call *call)
 	return EXIT_OK;
 }
 
-const struct command command_pki_issuer = {
-	.name = "pki issuer",
+const struct command command_auth_issuer_init = {
+	.name = "auth issuer init",
 	.arguments = "CA_DIR PKI_DIR",
 	.args_min = 2,
 	.args_max = 2,
-	.summary = "Create an intermediate CA for agent enrollment",
+	.summary = "Add an intermediate CA for agents to a PKI directory",
 	.about = "CA_DIR is the CA directory. Writes issuer.pem and "
 	    "issuer-key.pem to PKI_DIR, which should be a controller's PKI "
 	    "directory; each controller can have its own issuer. Agents can "
-	    "then enroll with a join token (regent agent token) and renew "
+	    "then enroll with a join token (regent cluster agent token) and renew "
 	    "their certificates automatically. Only agent certificates from "
 	    "an issuer are trusted.",
 	.options = issuer_table,
 	.defaults = &issuer_defaults,
 	.options_size = sizeof(struct issuer_options),
 	.run = issuer_run,
-};
-
-/* -- Resign --------------------------------------------------------------- */
-
-static enum exit_code
-resign_run(const struct call *call)
-{
-	struct diag diag = { 0 };
-	struct buf out = { 0 };
-	bool changed;
-
-	if (pki_authority_resign(call->args[0], &changed, &diag) != OK)
-		return print_error(call, &diag);
-	buf_printf(&out, "%s: %s\n", call->args[0], changed ?
-	    "re-signed the CA; copy ca.pem to every PKI directory, and replace "
-	    "unused join tokens" : "the CA is well formed; nothing changed");
-	command_print(&out);
-	buf_fini(&out);
-	return EXIT_OK;
-}
-
-const struct command command_pki_resign = {
-	.name = "pki resign",
-	.arguments = "CA_DIR",
-	.args_min = 1,
-	.args_max = 1,
-	.summary = "Re-sign a malformed CA certificate with the same key",
-	.about = "Earlier builds wrote an empty authorityKeyIdentifier into the "
-	    "CA certificate, which some TLS libraries refuse. This command "
-	    "rewrites ca.pem in CA_DIR without it. The key, name and expiry "
-	    "stay the same, so all issued certificates remain valid. A "
-	    "well-formed CA is left unchanged.",
-	.run = resign_run,
 };
 
 /* -- Show ----------------------------------------------------------------- */
@@ -247,12 +214,12 @@ show_run(const struct call *call)
 	return print_certificate(call, call->args[0]);
 }
 
-const struct command command_pki_show = {
-	.name = "pki show",
+const struct command command_auth_cert_show = {
+	.name = "auth cert show",
 	.arguments = "PKI_DIR",
 	.args_min = 1,
 	.args_max = 1,
-	.summary = "Show the identity and expiry of a certificate",
+	.summary = "Show the identity and expiry of a PKI directory",
 	.about = "Validates the credentials in PKI_DIR as a program does at "
 	    "startup. Exits with status 1 if they are invalid or expired.",
 	.run = show_run,
@@ -308,7 +275,7 @@ run_pki_revoke(const struct call *call)
 }
 
 static enum exit_code
-run_pki_revocations(const struct call *call)
+run_auth_revocation_list(const struct call *call)
 {
 	static const struct show_column columns[] = {
 		{ "SUBJECT", "subject", false },
@@ -323,17 +290,17 @@ run_pki_revocations(const struct call *call)
 }
 
 static enum exit_code
-run_pki_forget(const struct call *call)
+run_auth_revocation_delete(const struct call *call)
 {
 	return resource_call_and_print(call, "pki forget", (struct wire_field[]){
 	    { "subject", value_string_c(call->args[0]) }, { NULL, VALUE_UNDEF } });
 }
 
-const struct command command_pki_revoke = {
-	.name = "pki revoke",
+const struct command command_auth_cert_revoke = {
+	.name = "auth cert revoke",
 	.arguments = "[FILE]",
 	.args_max = 1,
-	.summary = "Revoke a certificate in the whole cluster",
+	.summary = "Revoke a certificate of the cluster's PKI",
 	.about = "FILE is a PEM certificate, such as cert.pem or issuer.pem. It is "
 	    "revoked together with all other certificates for the same key, and "
 	    "all that it has issued. Controllers and agents refuse them and close "
@@ -345,10 +312,10 @@ const struct command command_pki_revoke = {
 	.run = run_pki_revoke,
 };
 
-RESOURCE_COMMAND(pki_revocations, "pki revocations", "", 0,
-    "List revoked certificates", resource_scoped_list_table);
-RESOURCE_COMMAND_ABOUT(pki_forget, "pki forget", "SUBJECT", 1,
-    "Remove an entry from the deny list", forget_table,
-    "SUBJECT is shown by regent pki revocations. Use this command to make room "
+RESOURCE_COMMAND(auth_revocation_list, "auth revocation list", "", 0,
+    "List the PKI's revoked certificates", resource_scoped_list_table);
+RESOURCE_COMMAND_ABOUT(auth_revocation_delete, "auth revocation delete", "SUBJECT", 1,
+    "Make the PKI forget a revoked certificate", forget_table,
+    "SUBJECT is shown by regent auth revocation list. Use this command to make room "
     "once the certificates have expired: controllers accept unexpired ones again. "
     "Agents keep the entry, so issue a new certificate to undo a revocation.");

@@ -1,4 +1,4 @@
-/* regent region: list regions, set their staging, and delete empty ones. */
+/* regent cluster region: list regions, set their staging, and delete empty ones. */
 #include "cli/admin/resource.h"
 #include "value/duration.h"
 #include "value/yaml/yaml.h"
@@ -11,7 +11,6 @@ struct set_options {
 	struct resource_options common; /* first, for resource_call() */
 	const char *staging, *file;
 	int64_t durations_ns[ARRAY_LEN(duration_keys)]; /* -1 if unset */
-	uint64_t canary_percent; /* 0 if unset */
 };
 
 static const struct set_options set_defaults = { .common.if_revision = UINT64_MAX,
@@ -29,8 +28,6 @@ static const struct option set_table[] = { CLIENT_OPTIONS,
 	    "Run the canary step for this long (default 30m)", NULL },
 	{ "watch", 0, OPTION_DURATION, SET_AT(durations_ns[3]), "DURATION",
 	    "Watch a promoted version for this long (default 30m)", NULL },
-	{ "canary-percent", 0, OPTION_ORDINAL, SET_AT(canary_percent), "N",
-	    "Put this share of the objects in the canary (default 10)", NULL },
 	{ "file", 'f', OPTION_TEXT, SET_AT(file), "FILE",
 	    "Read rollout rules from this YAML or JSON file", NULL },
 	OPTION_NEW_REGION(AT(new_region)), OPTION_NOTE, { 0 } };
@@ -72,9 +69,6 @@ run_region_set(const struct call *call)
 			    value_string_c(duration_keys[i]),
 			    duration_value(call->arena, ns));
 	}
-	if (options->canary_percent != 0)
-		rules = value_object_with(call->arena, rules, value_string_c("canary_percent"),
-		    wire_u64(call->arena, options->canary_percent));
 	return resource_call_and_print(call, "region set", (struct wire_field[]){
 	    { "region", value_string_c(call->args[0]) },
 	    { "mode", value_string_c(options->staging) },
@@ -82,7 +76,7 @@ run_region_set(const struct call *call)
 }
 
 static enum exit_code
-run_region_list(const struct call *call)
+run_cluster_region_list(const struct call *call)
 {
 	static const struct show_column columns[] = {
 		{ "REGION", "region", false },
@@ -96,15 +90,15 @@ run_region_list(const struct call *call)
 }
 
 static enum exit_code
-run_region_delete(const struct call *call)
+run_cluster_region_delete(const struct call *call)
 {
 	return resource_call_and_print(call, "region delete", (struct wire_field[]){
 	    { "region", value_string_c(call->args[0]) },
 	    { NULL, VALUE_UNDEF } });
 }
 
-const struct command command_region_set = {
-	.name = "region set",
+const struct command command_cluster_region_set = {
+	.name = "cluster region set",
 	.arguments = "REGION",
 	.args_min = 1,
 	.args_max = 1,
@@ -117,6 +111,7 @@ const struct command command_region_set = {
 	.run = run_region_set,
 };
 
-RESOURCE_COMMAND(region_list, "region list", "", 0, "List regions", resource_read_table);
-RESOURCE_COMMAND(region_delete, "region delete", "REGION", 1,
+RESOURCE_COMMAND(cluster_region_list, "cluster region list", "", 0, "List regions",
+    resource_read_table);
+RESOURCE_COMMAND(cluster_region_delete, "cluster region delete", "REGION", 1,
     "Delete an empty region", resource_change_table);

@@ -6,31 +6,12 @@
 #include "cli/client/key_match.h"
 #include "rego/tool.h"
 
-#define OPTION_FOR \
-	{ "for", 0, OPTION_DURATION, AT(override_ns), "TIME", \
-		"Expire the override after this duration, such as 30m or 1d " \
-		"(at most 30d)", \
-		NULL }, \
-	{ \
-		"until", 0, OPTION_UNTIL, AT(override_ns), "TIME", \
-		    "Expire the override at this time, such as 18:00 (UTC) or " \
-		    "2026-01-31T18:00:00+01:00", \
-		    NULL \
-	}
-
 #define OPTION_FORCE \
 	{ "force", 0, OPTION_FLAG, AT(force), NULL, \
 		"Proceed even if a Kubernetes custom resource manages the object", NULL }
 
-#define OPTIONS_STOP \
-	{ "all", 0, OPTION_FLAG, AT(all), NULL, "Emergency stop of all regions", NULL }, \
-	{ "region", 'r', OPTION_TEXT, AT(region), "REGION", "Emergency stop of this region", \
-		NULL }, \
-	{ "namespace", 0, OPTION_TEXT, AT(space), "NAME", \
-		"Emergency stop of this namespace, in --region or else in all regions", NULL }
-
 const struct resource_options resource_defaults = { .override_ns = -1,
-	.if_revision = UINT64_MAX, .confirm = { .change = UINT64_MAX },
+	.if_revision = UINT64_MAX, .replicas = UINT64_MAX,
 	.every_ns = 60 * NS_PER_S };
 
 const struct option resource_read_table[] = { CLIENT_OPTIONS, CLIENT_OPTION_STALE,
@@ -61,14 +42,7 @@ const struct option resource_put_table[] = { CLIENT_OPTIONS,
 const struct option resource_delete_table[] = { CLIENT_OPTIONS,
 	OPTION_IF_REVISION(AT(if_revision)), OPTION_NOTE, OPTION_FORCE, { 0 } };
 
-const struct option resource_override_table[] = { CLIENT_OPTIONS, OPTION_FOR,
-	OPTION_IF_REVISION(AT(if_revision)), OPTION_NOTE, { 0 } };
-
-const struct option resource_stop_table[] = { CLIENT_OPTIONS, OPTIONS_STOP, OPTION_FOR,
-	OPTION_IF_REVISION(AT(if_revision)), OPTION_NOTE, { 0 } };
-
-const struct option resource_end_stop_table[] = { CLIENT_OPTIONS, OPTIONS_STOP,
-	OPTION_IF_REVISION(AT(if_revision)), OPTION_NOTE, { 0 } };
+const struct option resource_release_table[] = { CLIENT_OPTIONS, OPTIONS_RELEASE, { 0 } };
 
 struct value
 resource_args(const struct call *call, const struct wire_field extra[])
@@ -192,7 +166,7 @@ resource_call_for_key(const struct call *call, const char *cmd)
 }
 
 enum exit_code
-resource_override(const struct call *call, enum row_object kind, struct value state)
+resource_override(const struct call *call, enum row_object kind, struct value value)
 {
 	const struct resource_options *options = call->options;
 	bool scoped = options->region != NULL || options->space != NULL;
@@ -212,8 +186,10 @@ resource_override(const struct call *call, enum row_object kind, struct value st
 	unscoped.region = unscoped.space = NULL; /* The key carries them. */
 	request.options = &unscoped;
 	code = resource_call_and_print(&request, call->command->name, (struct wire_field[]){
-	    { "key", value_string(buf_str(&key)) }, { "state", state },
-	    { "for_ns", resource_override_duration(call) }, { NULL, VALUE_UNDEF } });
+	    { "key", value_string(buf_str(&key)) },
+	    { kind == ROW_TARGET ? "replicas" : "state", value },
+	    { "for_ns", options->override_ns < 0 ? VALUE_UNDEF : value_int(options->override_ns) },
+	    { NULL, VALUE_UNDEF } });
 	buf_fini(&key);
 	return code;
 }
@@ -246,14 +222,6 @@ resource_put(const struct call *call, const char *cmd)
 	    { "key", value_string_c(call->args[0]) },
 	    { "spec", spec }, { "approve", wire_text_c(options->confirm.rollout.approve) },
 	    { NULL, VALUE_UNDEF } });
-}
-
-struct value
-resource_override_duration(const struct call *call)
-{
-	const struct resource_options *options = call->options;
-
-	return options->override_ns < 0 ? VALUE_UNDEF : value_int(options->override_ns);
 }
 
 enum exit_code

@@ -17,11 +17,11 @@ struct resource_options {
 	struct client_options client;
 	const char *region, *space, *note;
 	uint64_t version, limit;
-	uint64_t if_revision; /* UINT64_MAX if unset */
+	uint64_t if_revision, replicas; /* UINT64_MAX if unset */
 	int64_t override_ns; /* -1 if unset */
 	bool no_activate, new_region, force, all;
 	int64_t every_ns; /* polling interval of a bundle source */
-	bool stop, verbose;
+	bool verbose;
 	struct signing_options signing; /* for bundle push and signing keys */
 	struct confirm_options confirm;
 };
@@ -34,7 +34,7 @@ struct resource_options {
 	    "own bundle", NULL }
 
 #define OPTION_NOTE \
-	{ "note", 'n', OPTION_TEXT, AT(note), "TEXT", \
+	{ "note", 0, OPTION_TEXT, AT(note), "TEXT", \
 	    "Record a reason in the audit log", NULL }
 
 #define OPTION_REGION_OR_ALL \
@@ -44,6 +44,22 @@ struct resource_options {
 #define OPTION_LIMIT \
 	{ "limit", 'l', OPTION_NUMBER, AT(limit), "N", \
 	    "Show at most N rows (default all)", NULL }
+
+#define OPTIONS_RELEASE \
+	{ "all", 0, OPTION_FLAG, AT(all), NULL, "Emergency stop of all regions", NULL }, \
+	{ "region", 'r', OPTION_TEXT, AT(region), "REGION", "Emergency stop of this region", \
+	    NULL }, \
+	{ "namespace", 'n', OPTION_TEXT, AT(space), "NAME", \
+	    "Emergency stop of this namespace, in --region or else in all regions", NULL }, \
+	OPTION_IF_REVISION(AT(if_revision)), OPTION_NOTE
+
+#define OPTIONS_OVERRIDE \
+	{ "for", 0, OPTION_DURATION, AT(override_ns), "DURATION", \
+	    "Expire the override after this duration, such as 30m or 1d (at most 30d)", NULL }, \
+	{ "until", 0, OPTION_UNTIL, AT(override_ns), "TIME", \
+	    "Expire the override at this time, such as 18:00 (UTC) or 2026-01-31T18:00:00+01:00", \
+	    NULL }, \
+	OPTIONS_RELEASE
 
 #define NO_FIELDS ((const struct wire_field[]){ { NULL, VALUE_UNDEF } })
 
@@ -59,9 +75,7 @@ extern const struct option resource_change_table[];
 extern const struct option resource_scoped_change_table[];
 extern const struct option resource_put_table[];
 extern const struct option resource_delete_table[];
-extern const struct option resource_override_table[];
-extern const struct option resource_stop_table[];
-extern const struct option resource_end_stop_table[];
+extern const struct option resource_release_table[];
 
 /* Defines command_<ident>, which takes `n` arguments and calls run_<ident>. */
 #define RESOURCE_COMMAND(ident, words, arguments_, n, summary_, table) \
@@ -71,11 +85,11 @@ extern const struct option resource_end_stop_table[];
 	RESOURCE_COMMAND_RANGE(ident, words, arguments_, n, n, summary_, table, about_)
 
 /* The same for an override command, whose KEY is absent for an emergency stop. */
-#define RESOURCE_STOP_COMMAND(ident, words, arguments_, n, summary_, table) \
-	RESOURCE_COMMAND_RANGE(ident, words, arguments_, n - 1, n, summary_, table, \
+#define RESOURCE_STOP_COMMAND(ident, words, arguments_, n, summary_, table, about_) \
+	RESOURCE_COMMAND_RANGE(ident, words, arguments_, n - 1, n, summary_, table, about_ \
 	    "With --all, --region or --namespace instead of KEY, it starts or ends an " \
-	    "emergency stop. Meanwhile Regent changes no size (target pause) or rejects no " \
-	    "call (circuit force closed) in that scope, also of new objects. Their own " \
+	    "emergency stop. Meanwhile Regent changes no size (target override) or rejects no " \
+	    "call (circuit override closed) in that scope, also of new objects. Their own " \
 	    "overrides apply again afterwards. See regent help overrides.")
 
 #define RESOURCE_COMMAND_RANGE(ident, words, arguments_, min, max, summary_, table, about_) \
@@ -111,9 +125,10 @@ enum exit_code resource_call_and_print(const struct call *call, const char *cmd,
 enum exit_code resource_call_for_key(const struct call *call, const char *cmd);
 
 /* Sends the override command of a RESOURCE_STOP_COMMAND, for its KEY or for the emergency
- * stop that the flags select, and prints the result. `state` may be undefined. */
+ * stop that the flags select, and prints the result. `value` is a target's replica count or a
+ * circuit's state, or undefined. */
 enum exit_code resource_override(const struct call *call, enum row_object kind,
-    struct value state);
+    struct value value);
 
 /* Fetches the pages of the list `cmd`, up to --limit rows, and prints them. */
 enum exit_code resource_list(const struct call *call, const char *cmd,
@@ -125,9 +140,6 @@ enum exit_code resource_put(const struct call *call, const char *cmd);
 
 /* Runs `regent explain` for the target or circuit in the first argument. */
 enum exit_code resource_explain(const struct call *call);
-
-/* Returns --for or --until in nanoseconds, or VALUE_UNDEF if neither is set. */
-struct value resource_override_duration(const struct call *call);
 
 /* Returns true if the first argument is the key of a target or circuit. */
 bool resource_has_key(const struct call *call);

@@ -1,8 +1,8 @@
-/* regent role: grant, revoke and list RBAC role bindings. */
+/* regent auth role: grant, revoke and list RBAC role bindings. */
 #include "cli/admin/resource.h"
 
 #define OPTION_NAMESPACE \
-	{ "namespace", 0, OPTION_TEXT, AT(space), "NAMESPACE", \
+	{ "namespace", 'n', OPTION_TEXT, AT(space), "NAMESPACE", \
 	    "Limit to this namespace (default: all namespaces)", NULL }
 
 static const struct option grant_table[] = { CLIENT_OPTIONS, OPTION_REGION_OR_ALL,
@@ -16,7 +16,7 @@ static const struct option list_table[] = { CLIENT_OPTIONS, OPTION_REGION_OR_ALL
 	OPTION_NAMESPACE, OPTION_LIMIT, CLIENT_OPTION_STALE, { 0 } };
 
 static enum exit_code
-run_role_grant(const struct call *call)
+run_auth_role_grant(const struct call *call)
 {
 	return resource_call_and_print(call, "role grant", (struct wire_field[]){
 	    { "principal", value_string_c(call->args[0]) },
@@ -25,14 +25,14 @@ run_role_grant(const struct call *call)
 }
 
 static enum exit_code
-run_role_revoke(const struct call *call)
+run_auth_role_revoke(const struct call *call)
 {
 	return resource_call_and_print(call, "role revoke", (struct wire_field[]){
 	    { "principal", value_string_c(call->args[0]) }, { NULL, VALUE_UNDEF } });
 }
 
 static enum exit_code
-run_role_list(const struct call *call)
+run_auth_role_list(const struct call *call)
 {
 	static const struct show_column columns[] = {
 		{ "USER", "principal", false },
@@ -49,8 +49,8 @@ run_role_list(const struct call *call)
 	return resource_list(call, "role list", columns);
 }
 
-RESOURCE_COMMAND_ABOUT(role_grant, "role grant", "USER ROLE", 2,
-    "Grant an RBAC role in a namespace, a region or all regions", grant_table,
+RESOURCE_COMMAND_ABOUT(auth_role_grant, "auth role grant", "USER ROLE", 2,
+    "Grant a role in a namespace, a region or all regions", grant_table,
     "USER is the name in a client certificate (ann for operator/ann), or "
     "NAME@MEMBER for a local user on a controller's host (bob@1). "
     "oidc:NAME and group:NAME name a user and a group of the OIDC provider. "
@@ -62,7 +62,7 @@ RESOURCE_COMMAND_ABOUT(role_grant, "role grant", "USER ROLE", 2,
     "user always have full access through the admin socket. With "
     "--namespace, the role covers only the targets, circuits and roles of that "
     "namespace. The highest role that covers an object applies.");
-RESOURCE_COMMAND(role_revoke, "role revoke", "USER", 1,
-    "Revoke an RBAC role in a namespace, a region or all regions", revoke_table);
-RESOURCE_COMMAND(role_list, "role list", "", 0, "List RBAC role bindings",
+RESOURCE_COMMAND(auth_role_revoke, "auth role revoke", "USER", 1,
+    "Revoke a role in a namespace, a region or all regions", revoke_table);
+RESOURCE_COMMAND(auth_role_list, "auth role list", "", 0, "List RBAC role bindings",
     list_table);

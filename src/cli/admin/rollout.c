@@ -13,25 +13,21 @@ struct rollout_options {
 	struct confirm_options confirm;
 };
 
-static const struct rollout_options defaults = { .if_revision = UINT64_MAX,
-	.confirm = { .change = UINT64_MAX } };
+static const struct rollout_options defaults = { .if_revision = UINT64_MAX };
 
 #define AT(field) offsetof(struct rollout_options, field)
 #define OPTIONS_WRITE \
 	CLIENT_OPTIONS, \
 	{ "region", 'r', OPTION_TEXT, AT(region), "REGION", "Select this region", NULL }, \
 	OPTION_IF_REVISION(AT(if_revision))
-/* --note and --reason are synonyms. The help shows the one that has a text. */
-#define OPTIONS_NOTE(note_help, reason_help) \
-	{ "note", 'n', OPTION_TEXT, AT(note), "TEXT", note_help, NULL }, \
-	{ "reason", 0, OPTION_TEXT, AT(note), "TEXT", reason_help, NULL }
-#define OPTIONS_CONTROL OPTIONS_WRITE, OPTIONS_NOTE("Record a reason in the audit log", NULL)
+#define OPTION_NOTE(help) { "note", 0, OPTION_TEXT, AT(note), "TEXT", help, NULL }
+#define OPTIONS_CONTROL OPTIONS_WRITE, OPTION_NOTE("Record a reason in the audit log")
 #define OPTION_VERSION \
-	{ "version", 'v', OPTION_ORDINAL, AT(version), "N", \
+	{ "version", 0, OPTION_ORDINAL, AT(version), "N", \
 	    "Fail unless this version is being rolled out", NULL }
 #define OPTION_WAIT ROLLOUT_OPTION_WAIT(struct rollout_options, confirm.rollout)
 #define OPTIONS_OVERRULE OPTIONS_WRITE, OPTION_VERSION, \
-	OPTIONS_NOTE(NULL, "Record this reason in the audit log (required)")
+	OPTION_NOTE("Record a reason in the audit log (required)")
 
 static const struct option start_table[] = { OPTIONS_CONTROL,
 	CONFIRM_OPTIONS(struct rollout_options, confirm),
@@ -115,7 +111,7 @@ run_overrule(const struct call *call)
 	const struct rollout_options *options = call->options;
 
 	if (options->note == NULL || options->note[0] == '\0')
-		return command_usage(call->command, "--reason is required");
+		return command_usage(call->command, "--note is required");
 	return run_control(call);
 }
 

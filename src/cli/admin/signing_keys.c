@@ -1,4 +1,4 @@
-/* regent signing-key: manage the public keys that controllers use to verify
+/* regent auth signing-key: manage the public keys that controllers use to verify
  * bundle signatures. */
 #include "cli/admin/resource.h"
 
@@ -10,7 +10,7 @@ static const struct option key_table[] = { CLIENT_OPTIONS, OPTION_REGION_OR_ALL,
 	SIGNING_ALG(struct resource_options, signing), { 0 } };
 
 static enum exit_code
-run_signing_key_add(const struct call *call)
+run_auth_signing_key_add(const struct call *call)
 {
 	const struct resource_options *options = call->options;
 	struct str pem;
@@ -26,7 +26,7 @@ run_signing_key_add(const struct call *call)
 }
 
 static enum exit_code
-run_signing_key_delete(const struct call *call)
+run_auth_signing_key_delete(const struct call *call)
 {
 	return resource_call_and_print(call, "key delete", (struct wire_field[]){
 	    { "name", value_string_c(call->args[0]) },
@@ -34,7 +34,7 @@ run_signing_key_delete(const struct call *call)
 }
 
 static enum exit_code
-run_signing_key_list(const struct call *call)
+run_auth_signing_key_list(const struct call *call)
 {
 	static const struct show_column columns[] = {
 		{ "KEY", "name", false },
@@ -50,14 +50,14 @@ run_signing_key_list(const struct call *call)
 	return resource_list(call, "key list", columns);
 }
 
-RESOURCE_COMMAND_ABOUT(signing_key_add, "signing-key add", "NAME FILE", 2,
+RESOURCE_COMMAND_ABOUT(auth_signing_key_add, "auth signing-key add", "NAME FILE", 2,
     "Add a public key and require signed bundles", key_table,
     "FILE is a public key in PEM format. If a region has any regional or "
     "global signing key, controllers accept only bundles that are signed by "
     "one of those keys. Archives can be signed (regent build --signing-key); "
     "directories cannot. The active bundle keeps running. A stored version "
     "is verified again before it is activated or rolled back to.");
-RESOURCE_COMMAND(signing_key_delete, "signing-key delete", "NAME", 1,
+RESOURCE_COMMAND(auth_signing_key_delete, "auth signing-key delete", "NAME", 1,
     "Remove a bundle signing key", resource_scoped_change_table);
-RESOURCE_COMMAND(signing_key_list, "signing-key list", "", 0,
+RESOURCE_COMMAND(auth_signing_key_list, "auth signing-key list", "", 0,
     "List bundle signing keys", resource_scoped_list_table);

@@ -65,7 +65,7 @@ add_problems(const struct report *report, struct buf *out)
 		add_detail(problem.command, out);
 	}
 	if (report->problems_omitted != 0)
-		buf_printf(out, "and %" PRIu64 " more; see regent top\n",
+		buf_printf(out, "and %" PRIu64 " more; see regent cluster top\n",
 		    report->problems_omitted);
 }
 
@@ -84,7 +84,7 @@ add_overrides(const struct member_status *status, struct buf *out)
 			buf_add_c(out, "    To resume, remove paused from the spec.\n");
 		else
 			buf_printf(out, "    regent %s " STR_FMT "\n",
-			    !value_defined(object.mode) ? "target resume" : "circuit release",
+			    !value_defined(object.mode) ? "target release" : "circuit release",
 			    STR_ARG(object.key));
 	}
 	if (status->overrides_truncated)

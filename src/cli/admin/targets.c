@@ -1,9 +1,12 @@
 /* regent target: create, list, show and delete scaling targets, and set or
  * remove their overrides. */
-#include <stdlib.h>
-
 #include "api/row/row.h"
 #include "cli/admin/resource.h"
+
+static const struct option override_table[] = { CLIENT_OPTIONS,
+	{ "replicas", 0, OPTION_NUMBER, AT(replicas), "N",
+	    "Run this many replicas (default: keep the current count)", NULL },
+	OPTIONS_OVERRIDE, { 0 } };
 
 static enum exit_code
 run_target_put(const struct call *call)
@@ -73,44 +76,42 @@ run_target_delete(const struct call *call)
 }
 
 static enum exit_code
-run_target_pause(const struct call *call)
+run_target_override(const struct call *call)
+{
+	const struct resource_options *options = call->options;
+
+	if (options->replicas == UINT64_MAX)
+		return resource_override(call, ROW_TARGET, VALUE_UNDEF);
+	if (!resource_has_key(call))
+		return command_usage(call->command, "--replicas needs the KEY of one target; an "
+		    "emergency stop keeps every size");
+	if (options->replicas > INT32_MAX)
+		return command_usage(call->command, "--replicas must be at most %d", INT32_MAX);
+	return resource_override(call, ROW_TARGET, value_int((int64_t)options->replicas));
+}
+
+static enum exit_code
+run_target_release(const struct call *call)
 {
 	return resource_override(call, ROW_TARGET, VALUE_UNDEF);
 }
 
-static enum exit_code
-run_target_set(const struct call *call)
-{
-	const char *text = call->args[1];
-	char *end;
-	unsigned long long n = strtoull(text, &end, 10);
-
-	if (*text < '0' || *text > '9' || *end != '\0' || n > INT32_MAX)
-		return command_usage(call->command,
-		    "invalid replica count: %s", text);
-	return resource_call_and_print(call, "target set", (struct wire_field[]){
-	    { "key", value_string_c(call->args[0]) },
-	    { "replicas", value_int((int64_t)n) },
-	    { "for_ns", resource_override_duration(call) }, { NULL, VALUE_UNDEF } });
-}
-
-#define run_target_resume run_target_pause
 #define run_explain_target resource_explain
 
 RESOURCE_COMMAND_ABOUT(target_put, "target put", "KEY FILE", 2,
-    "Create or replace a target (REGION/NAMESPACE/KIND/NAME) from YAML or JSON",
+    "Create or replace a target from YAML or JSON",
     resource_put_table,
+    "KEY is REGION/NAMESPACE/KIND/NAME. "
     "An edit is held if it would shrink the target too far, now or under simulated load, or "
     "make its policy fail. Creating or pausing a target is not held. " HELD_SPEC_ABOUT);
 RESOURCE_COMMAND(target_list, "target list", "", 0, "List targets", resource_list_table);
 RESOURCE_COMMAND(target_show, "target show", "KEY", 1, "Show a target", resource_read_table);
 RESOURCE_COMMAND(target_delete, "target delete", "KEY", 1, "Delete a target",
     resource_delete_table);
-RESOURCE_STOP_COMMAND(target_pause, "target pause", "[KEY]", 1,
-    "Keep a target's replica count, or stop the scaling of many", resource_stop_table);
-RESOURCE_COMMAND(target_set, "target set", "KEY N", 2,
-    "Override a target to run N replicas", resource_override_table);
-RESOURCE_STOP_COMMAND(target_resume, "target resume", "[KEY]", 1,
-    "Remove a target's override, or end an emergency stop", resource_end_stop_table);
+RESOURCE_STOP_COMMAND(target_override, "target override", "[KEY]", 1,
+    "Pause scaling or set a size by hand; --all is the emergency stop", override_table,
+    "The target keeps its replica count, or runs --replicas. ");
+RESOURCE_STOP_COMMAND(target_release, "target release", "[KEY]", 1,
+    "End an override or an emergency stop, and resume scaling", resource_release_table, "");
 RESOURCE_COMMAND(explain_target, "explain target", "KEY", 1,
     "Explain a target's replica count, and what limits it", resource_explain_table);

@@ -1,4 +1,4 @@
-/* regent watch: streams object changes from a revision on (list and watch).
+/* regent cluster watch: streams object changes from a revision on (list and watch).
  * Catches up page by page, then follows the controller's change feed. */
 #include <inttypes.h>
 
@@ -21,7 +21,7 @@ struct watch_options {
 static const struct watch_options defaults = { .since = UINT64_MAX };
 
 static const struct option watch_table[] = { CLIENT_OPTIONS, OPTION_REGION,
-	{ "since", 0, OPTION_NUMBER, AT(since), "REVISION",
+	{ "after", 0, OPTION_NUMBER, AT(since), "REVISION",
 	    "Start after this revision (default: the current revision)",
 	    NULL },
 	{ "once", 0, OPTION_FLAG, AT(once), NULL,
@@ -167,12 +167,12 @@ run_watch(const struct call *call)
 		code = watch_changes(call, client, true, &since, &newest);
 	client_close(client);
 	return code != EXIT_UNREACHABLE || since == UINT64_MAX ? code :
-	    client_error(code, "connection lost; resume with --since %" PRIu64,
+	    client_error(code, "connection lost; resume with --after %" PRIu64,
 	    since);
 }
 
-const struct command command_watch = {
-	.name = "watch",
+const struct command command_cluster_watch = {
+	.name = "cluster watch",
 	.arguments = "",
 	.summary = "Stream changes to targets, circuits, bundles and data",
 	.about = "Prints one line, with its revision, for each target, circuit, active "
@@ -180,8 +180,8 @@ const struct command command_watch = {
 	    "object whose `value` is the current row, or null after a deletion. "
 	    "Several changes to one object may be coalesced. To maintain a replica "
 	    "(list and watch), note the revision from regent status, read the lists, "
-	    "then run watch --since with that revision. The last 10,000 revisions "
-	    "are retained; an older --since is an error.",
+	    "then run cluster watch --after with that revision. The last 10,000 revisions "
+	    "are retained; an older --after is an error.",
 	.options = watch_table,
 	.defaults = &defaults,
 	.options_size = sizeof(struct watch_options),

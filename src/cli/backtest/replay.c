@@ -1,4 +1,4 @@
-/* regent replay DIR|VERSION: backtests a policy. Streams the recorded decisions
+/* regent policy replay DIR|VERSION: backtests a policy. Streams the recorded decisions
  * and metrics from a controller and evaluates the policy over them locally. */
 #include <inttypes.h>
 #include <math.h>
@@ -434,7 +434,7 @@ print_report(const struct replay_job *job)
 	struct buf out = { 0 };
 	bool triggered = false;
 
-	if (replay_is_json(options))
+	if (options->client.json)
 		replay_show(options, replay_value(arena, &report));
 	else if (options->output == REPLAY_HTML)
 		replay_html(arena, &report, &out);

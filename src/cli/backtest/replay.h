@@ -1,12 +1,12 @@
-/* Backtesting for `regent replay` and `regent bundle diff`: fetches recorded
+/* Backtesting for `regent policy replay` and `regent bundle diff`: fetches recorded
  * history from a controller, evaluates it locally and reports the results.
- * `regent simulate` shares the --fail-if conditions. */
+ * `regent policy simulate` shares the --fail-if conditions. */
 #pragma once
 
 #include "cli/client/client.h"
 #include "decision/backtest/backtest.h"
 
-enum { REPLAY_TABLE, REPLAY_JSON, REPLAY_HTML }; /* output formats */
+enum { REPLAY_TEXT, REPLAY_HTML }; /* output formats */
 
 enum { REPLAY_TIMEOUT_S = 60 }; /* a history page can be slow to read */
 
@@ -41,13 +41,10 @@ MUST_CHECK enum exit_code replay_pages(struct client *client,
 MUST_CHECK enum err replay_compile(struct arena *arena, struct str archive,
     struct str documents, struct pipeline_policy **ret, struct diag *diag);
 
-/* Returns true for --json or -o json. */
-bool replay_is_json(const struct replay_options *options);
-
 /* Prints `value` as JSON. */
 void replay_show(const struct replay_options *options, struct value value);
 
-/* Runs `regent replay` without --exact: backtests the given policy against the
+/* Runs `regent policy replay` without --exact: backtests the given policy against the
  * recorded metrics. */
 enum exit_code replay_policy(const struct call *call);
 

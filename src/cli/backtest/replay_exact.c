@@ -1,4 +1,4 @@
-/* regent replay --exact: deterministic replay. Re-evaluates recorded decisions
+/* regent policy replay --exact: deterministic replay. Re-evaluates recorded decisions
  * from their recorded inputs and verifies that the results are identical, or
  * reports the first step that differs. This file also defines the `replay`
  * command. */
@@ -13,7 +13,7 @@ enum {
 	MISMATCHES_MAX = 20, /* mismatches that are listed */
 };
 
-static const char *const replay_outputs[] = { "table", "json", "html", NULL };
+static const char *const replay_outputs[] = { "text", "html", NULL };
 
 #define AT(field) offsetof(struct replay_options, field)
 static const struct option replay_table[] = {
@@ -27,7 +27,7 @@ static const struct option replay_table[] = {
 	{ "output", 'o', OPTION_CHOICE, AT(output), "FORMAT",
 	    "Set the output format",
 	    replay_outputs },
-	{ "since", 0, OPTION_DURATION, AT(since_ns), "TIME",
+	{ "since", 0, OPTION_DURATION, AT(since_ns), "DURATION",
 	    "Replay this period, such as 30m or 7d (default 24h)", NULL },
 	{ "region", 'r', OPTION_TEXT, AT(region), "REGION", "Select this region",
 	    NULL },
@@ -388,12 +388,6 @@ replay_all(struct replay *replay)
 	    on_decisions_page, replay);
 }
 
-bool
-replay_is_json(const struct replay_options *options)
-{
-	return options->client.json || options->output == REPLAY_JSON;
-}
-
 void
 replay_show(const struct replay_options *options, struct value value)
 {
@@ -490,7 +484,7 @@ run_replay(const struct call *call)
 		pipeline_policy_free(replay->policies[i].policy);
 	if (code != EXIT_OK)
 		return code;
-	if (replay_is_json(options)) {
+	if (options->client.json) {
 		replay_show(options, result_value(replay));
 	} else {
 		write_text(replay, &out);
@@ -500,8 +494,8 @@ run_replay(const struct call *call)
 	return replay->differ == 0 ? EXIT_OK : EXIT_FAILED;
 }
 
-const struct command command_replay = {
-	.name = "replay",
+const struct command command_policy_replay = {
+	.name = "policy replay",
 	.arguments = "[DIR|FILE.tar.gz|VERSION]",
 	.args_max = 1,
 	.summary = "Backtest a policy against recorded metrics",

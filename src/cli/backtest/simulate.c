@@ -1,4 +1,4 @@
-/* regent simulate: runs policies against load and failure scenarios in the
+/* regent policy simulate: runs policies against load and failure scenarios in the
  * closed-loop simulator (decision/sim/sim.h) and reports the results. */
 #include <inttypes.h>
 #include <math.h>
@@ -17,11 +17,11 @@ enum {
 	LISTED_MAX = 20, /* decisions listed in text output */
 };
 
-static const char *const outputs[] = { "text", "json", "html", NULL };
+static const char *const outputs[] = { "text", "html", NULL };
 
 #define AT(field) offsetof(struct simulate_options, field)
 static const struct option simulate_table[] = {
-	{ "with", 'w', OPTION_TEXT, AT(with), "DIR",
+	{ "with", 0, OPTION_TEXT, AT(with), "DIR",
 	    "Compare with the policy in this directory", NULL },
 	{ "only", 0, OPTION_COMMA_LIST, AT(only), "NAME,...",
 	    "Run only these scenarios (default all)", NULL },
@@ -37,8 +37,7 @@ static const struct option simulate_table[] = {
 	    NULL },
 	{ "output", 'o', OPTION_CHOICE, AT(output), "FORMAT",
 	    "Set the output format", outputs },
-	{ "json", 0, OPTION_FLAG, AT(json), NULL, "Print JSON, like -o json",
-	    NULL },
+	{ "json", 'j', OPTION_FLAG, AT(json), NULL, "Print JSON", NULL },
 	{ "ignore", 0, OPTION_COMMA_LIST, AT(ignore), "PATTERN,...",
 	    "Ignore files and directories that match these patterns", NULL },
 	{ "trace", 0, OPTION_TEXT, AT(trace.file), "FILE.csv",
@@ -53,10 +52,6 @@ static const struct option simulate_table[] = {
 	    NULL },
 	{ "slo-latency", 0, OPTION_DURATION, AT(trace.latency_ns), "DURATION",
 	    "Set the SLO's p99 latency for --trace (default 500ms)", NULL },
-	{ "mean-replicas", 0, OPTION_NUMBER, AT(trace.mean_replicas), "N",
-	    "Scale the trace so that its mean load keeps N replicas busy "
-	    "(default 20)",
-	    NULL },
 	{ "warm-up", 0, OPTION_DURATION, AT(trace.warm_up_ns), "DURATION",
 	    "Do not score this initial period of the trace (default 2d)", NULL },
 	{ 0 },
@@ -67,8 +62,7 @@ static const struct simulate_options defaults = { .seed = 1,
 	.trace = { .budget = "1%",
 	    .startup_ns = 120 * NS_PER_S,
 	    .latency_ns = 500 * NS_PER_MS,
-	    .warm_up_ns = 2 * 86400 * NS_PER_S,
-	    .mean_replicas = 20 } };
+	    .warm_up_ns = 2 * 86400 * NS_PER_S } };
 
 enum line { DESIRED, OBSERVED, READY, CALLS, GOOD, DENIED, LATENCY, STATE, LINES };
 
@@ -226,7 +220,7 @@ write_decisions(const struct sim_run *f, struct buf *out)
 		buf_printf(out, STR_FMT "\n", STR_ARG(d->reason));
 	}
 	if (listed < f->log.decisions.n)
-		buf_printf(out, "  and %zu more; see -o json\n",
+		buf_printf(out, "  and %zu more; see --json\n",
 		    f->log.decisions.n - listed);
 }
 
@@ -542,10 +536,9 @@ check_mode(const struct call *call)
 	if (trace->compare.given || trace->budget != defaults.trace.budget ||
 	    trace->startup_ns != defaults.trace.startup_ns ||
 	    trace->latency_ns != defaults.trace.latency_ns ||
-	    trace->warm_up_ns != defaults.trace.warm_up_ns ||
-	    trace->mean_replicas != defaults.trace.mean_replicas)
+	    trace->warm_up_ns != defaults.trace.warm_up_ns)
 		return command_usage(call->command, "--compare, --startup, "
-		    "--slo-budget, --slo-latency, --mean-replicas and --warm-up "
+		    "--slo-budget, --slo-latency and --warm-up "
 		    "require --trace");
 	return call->n_args != 0 ? EXIT_OK :
 	    command_usage(call->command, "expected SCENARIOS.yaml or --trace");
@@ -564,8 +557,8 @@ run_simulate(const struct call *call)
 	return options->trace.file != NULL ? run_trace(call) : run_scenarios(call);
 }
 
-const struct command command_simulate = {
-	.name = "simulate",
+const struct command command_policy_simulate = {
+	.name = "policy simulate",
 	.arguments = "[SCENARIOS.yaml] [DIR]",
 	.args_min = 0,
 	.args_max = 2,

@@ -1,16 +1,15 @@
-/* The two modes of regent simulate: scenarios (simulate.c) and a load trace
+/* The two modes of regent policy simulate: scenarios (simulate.c) and a load trace
  * (simulate_trace.c). */
 #pragma once
 
 #include "cli/core/command.h"
 #include "decision/sim/sim.h"
 
-enum simulate_output { SIMULATE_TEXT, SIMULATE_JSON, SIMULATE_HTML };
+enum simulate_output { SIMULATE_TEXT, SIMULATE_HTML, SIMULATE_JSON /* from --json */ };
 
 struct simulate_trace_options {
 	const char *file, *budget;
 	int64_t startup_ns, latency_ns, warm_up_ns;
-	uint64_t mean_replicas;
 	struct option_list compare;
 };
 

@@ -1,4 +1,4 @@
-/* regent simulate --trace: scores Regent and the baselines on recorded load,
+/* regent policy simulate --trace: scores Regent and the baselines on recorded load,
  * and prints the results as a table, JSON or HTML. */
 #include <inttypes.h>
 #include <math.h>
@@ -8,6 +8,9 @@
 #include "cli/client/client.h"
 #include "cli/core/markup.h"
 #include "cli/backtest/simulate.h"
+
+/* The trace is scaled to this many busy replicas, so that rounding to whole ones costs little. */
+enum { MEAN_REPLICAS = 20 };
 
 enum { POINTS_MAX = 860 }; /* Per chart line. */
 
@@ -255,7 +258,7 @@ read_options(const struct call *call, struct comparison *c)
 		.warm_up_s = trace->warm_up_ns / NS_PER_S,
 		.latency_ms = trace->latency_ns / NS_PER_MS,
 		.budget = percent / 100,
-		.mean_replicas = trace->mean_replicas,
+		.mean_replicas = MEAN_REPLICAS,
 		.seed = options->seed,
 		.key = options->target,
 	};

@@ -67,7 +67,7 @@ struct client_options {
 	    "Use this context (env REGENT_CONTEXT); \"all\" runs status, lists, " \
 	    "bundle push and rollback, and emergency stops in every context", NULL }, \
 	{ "timeout", 't', OPTION_DURATION, \
-	    offsetof(struct client_options, timeout_ns), "TIME", \
+	    offsetof(struct client_options, timeout_ns), "DURATION", \
 	    "Wait this long for a response (default 10s)", NULL }, \
 	CLIENT_OPTION_JSON
 

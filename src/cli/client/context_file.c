@@ -76,13 +76,15 @@ contexts_route(const struct contexts *contexts, struct str region, const struct 
 			continue;
 		if (found != NULL)
 			return err_set(diag, ERR_INVAL, "contexts %s and %s both list region "
-			    STR_FMT "; remove it from one with regent context set NAME --regions",
+			    STR_FMT "; remove it from one with "
+			    "regent auth context set NAME --regions",
 			    found->name, c->name, STR_ARG(region));
 		found = c;
 	}
 	if (found == NULL)
 		return err_set(diag, ERR_NOTFOUND, "no context lists region " STR_FMT "; check "
-		    "the name, or add it with regent context set NAME --regions", STR_ARG(region));
+		    "the name, or add it with regent auth context set NAME --regions",
+		    STR_ARG(region));
 	*ret = found;
 	return OK;
 }
@@ -93,7 +95,7 @@ context_check_region(const struct context *context, struct str region, struct di
 	if (context->n_regions == 0 || context_lists(context, region))
 		return OK;
 	return err_set(diag, ERR_INVAL, "context %s does not list region " STR_FMT "; omit "
-	    "--context and REGENT_CONTEXT, or see regent context list", context->name,
+	    "--context and REGENT_CONTEXT, or see regent auth context list", context->name,
 	    STR_ARG(region));
 }
 
@@ -317,7 +319,7 @@ format_one(const struct context *context, struct buf *out)
 void
 contexts_format(const struct contexts *contexts, struct buf *out)
 {
-	buf_add_c(out, "# Written by regent context; see regent help "
+	buf_add_c(out, "# Written by regent auth context; see regent help "
 	    "context.\n");
 	if (contexts->current != NULL) {
 		buf_add_c(out, "current: ");
@@ -454,7 +456,7 @@ load_context(struct arena *arena, const char *name, const struct context *flags,
 	    name != NULL ? name : contexts->current);
 	if (found == NULL)
 		return err_set(diag, ERR_NOTFOUND, "context %s not found; see "
-		    "regent context list", name);
+		    "regent auth context list", name);
 	*ret = *found;
 	ret->is_routed = flags->is_routed;
 	return flags->region == NULL ? OK :

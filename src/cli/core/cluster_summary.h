@@ -1,4 +1,4 @@
-/* One-line cluster health summary for `regent status` and `regent top`. */
+/* One-line cluster health summary for `regent status` and `regent cluster top`. */
 #pragma once
 
 #include "api/wire/wire.h"

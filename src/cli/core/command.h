@@ -3,8 +3,8 @@
  * Each command is a `struct command` with a row in command.def. Dispatch, help,
  * the man page and shell completion are all generated from that table.
  *
- * The folders of src/cli are layers, in the order of tests/lint/layers.py. main.c and
- * help.c sit above all of them.
+ * The folders of src/cli are layers, in the order of tests/lint/layers.py. The files beside
+ * main.c sit above all of them.
  *
  * Unless a header says otherwise, CLI functions run on the main
  * thread, and a function that returns an exit code has already printed its
@@ -45,30 +45,17 @@ struct command {
 extern const struct command *const commands[]; /* NULL-terminated; defined in main.c */
 #define X(name) extern const struct command command_##name;
 #include "cli/command.def"
-#undef X
 
 /* Returns the command named by the first of the `n` arguments in `words`, or
- * NULL. Stores the number of arguments that form its name in `*ret_used`. */
+ * NULL. It accepts OPA's spellings. Stores the number of arguments that form its name in
+ * `*ret_used`. */
 const struct command *command_find(const char *const *words, size_t n,
     size_t *ret_used);
-
-/* Appends the help for `command`, or the overview of all commands if it is NULL. */
-void help_command(const struct command *command, struct buf *out);
-/* Appends the subcommands of the group `word`. Returns false if there are none. */
-bool help_family(const char *word, struct buf *out);
-/* Appends the manual page regent(1). */
-void help_manual(struct buf *out);
-/* Appends a completion script for "bash", "zsh" or "fish". */
-MUST_CHECK enum err help_completion(const char *shell, struct buf *out,
-    struct diag *diag);
 
 /* Prints a usage error and a --help hint to standard error. `command` may be
  * NULL. Returns EXIT_USAGE. */
 enum exit_code command_usage(const struct command *command, const char *fmt,
     ...) PRINTF_LIKE(2, 3);
-/* Prints a usage error for an unknown command and suggests a similar name.
- * Returns EXIT_USAGE. */
-enum exit_code command_unknown(const struct command *parent, const char *word);
 /* Writes the buffer to standard output, with control characters escaped, and
  * clears it. Exits with EXIT_FAILED if the write fails, for example on a closed
  * pipe while SIGPIPE is ignored. */

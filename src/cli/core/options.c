@@ -5,7 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "base/deprecated.h"
+#include "base/typo_suggest.h"
 
 static const struct option option_help = { .name = "help", .letter = 'h',
 	.kind = OPTION_FLAG };
@@ -13,10 +13,8 @@ static const struct option option_help = { .name = "help", .letter = 'h',
 static const struct option *
 find_name(const struct option *table, struct str name)
 {
-	struct str current = deprecated_resolve(DEPRECATED_FLAG, name);
-
 	for (; table != NULL && table->name != NULL; table++)
-		if (str_eq_c(name, table->name) || str_eq_c(current, table->name))
+		if (str_eq_c(name, table->name))
 			return table;
 	return str_eq_c(name, option_help.name) ? &option_help : NULL;
 }
@@ -25,6 +23,12 @@ const struct option *
 options_find(const struct option *table, const char *name)
 {
 	return find_name(table, str_from_c(name));
+}
+
+bool
+option_is_shown(const struct option *option)
+{
+	return option->kind != OPTION_UNSUPPORTED && option->help != NULL;
 }
 
 static const struct option *
@@ -39,32 +43,49 @@ find_letter(const struct option *table, char letter)
 /* -- Values --------------------------------------------------------------- */
 
 static enum err
-read_choice(const struct option *option, const char *text, unsigned *ret,
+reject_choice(const struct option *table, const struct option *option, const char *text,
     struct diag *diag)
 {
-	struct buf names = { 0 };
+	const struct option *flag = options_find(table, text);
+	struct buf message = { 0 };
+	struct nearest nearest;
+	enum err e;
 
-	for (unsigned i = 0; option->choices[i] != NULL; i++) {
-		if (strcmp(option->choices[i], text) == 0) {
-			*ret = i;
-			buf_fini(&names);
-			return OK;
-		}
-		buf_printf(&names, "%s%s", i > 0 ? ", " : "",
-		    option->choices[i]);
+	nearest_init(&nearest, str_from_c(text));
+	buf_printf(&message, "--%s must be one of ", option->name);
+	for (const char *const *choice = option->choices; *choice != NULL; choice++) {
+		buf_printf(&message, "%s, ", *choice);
+		nearest_try_described(&nearest, str_from_c(*choice), NULL);
 	}
-	IGNORE_RESULT(err_set(diag, ERR_INVAL, "--%s must be one of %s, not %s",
-	    option->name, buf_cstr(&names), text));
-	buf_fini(&names);
-	return ERR_INVAL;
+	buf_printf(&message, "not %s", text);
+	if (nearest_is_related(&nearest))
+		buf_printf(&message, "; did you mean " STR_FMT "?", STR_ARG(nearest.best));
+	else if (flag != NULL && flag->kind == OPTION_FLAG) /* as in -o json */
+		buf_printf(&message, "; did you mean --%s?", flag->name);
+	e = err_set(diag, ERR_INVAL, "%s", buf_cstr(&message));
+	buf_fini(&message);
+	return e;
 }
 
 static enum err
-read_pick(const struct option *option, const char *text, bool *ret,
+read_choice(const struct option *table, const struct option *option, const char *text,
+    unsigned *ret, struct diag *diag)
+{
+	for (unsigned i = 0; option->choices[i] != NULL; i++) {
+		if (strcmp(option->choices[i], text) == 0) {
+			*ret = i;
+			return OK;
+		}
+	}
+	return reject_choice(table, option, text, diag);
+}
+
+static enum err
+read_pick(const struct option *table, const struct option *option, const char *text, bool *ret,
     struct diag *diag)
 {
-	unsigned picked;
-	enum err e = read_choice(option, text, &picked, diag);
+	unsigned picked = 0;
+	enum err e = read_choice(table, option, text, &picked, diag);
 
 	for (unsigned i = 0; e == OK && option->choices[i] != NULL; i++)
 		ret[i] = i == picked;
@@ -96,7 +117,7 @@ static enum err
 read_duration(const struct option *option, const char *text, int64_t *ret,
     struct diag *diag)
 {
-	if (clock_parse_duration(text, ret))
+	if (clock_parse_duration(strcmp(text, "0") == 0 ? "0s" : text, ret))
 		return OK;
 	return err_set(diag, ERR_INVAL, "--%s must be a duration such as "
 	    "500ms, 90s, 2h or 1d, not %s", option->name, text);
@@ -161,8 +182,8 @@ read_comma_list(struct arena *arena, const char *text, struct option_list *list)
 }
 
 static enum err
-read_value(struct arena *arena, const struct option *option, const char *text,
-    void *values, struct diag *diag)
+read_value(struct arena *arena, const struct option *table, const struct option *option,
+    const char *text, void *values, struct diag *diag)
 {
 	void *field = (char *)values + option->at;
 	struct option_list *list = field;
@@ -189,9 +210,9 @@ read_value(struct arena *arena, const struct option *option, const char *text,
 	case OPTION_UNTIL:
 		return read_until(option, text, field, diag);
 	case OPTION_CHOICE:
-		return read_choice(option, text, field, diag);
+		return read_choice(table, option, text, field, diag);
 	case OPTION_PICK:
-		return read_pick(option, text, field, diag);
+		return read_pick(table, option, text, field, diag);
 	case OPTION_UNSUPPORTED:
 		break;
 	}
@@ -228,7 +249,23 @@ apply_option(struct parser *r, const struct option *option, const char *text)
 			    option->name);
 		text = r->words[r->i++];
 	}
-	return read_value(r->arena, option, text, r->values, r->diag);
+	return read_value(r->arena, r->table, option, text, r->values, r->diag);
+}
+
+static enum err
+reject_name(const struct parser *r, struct str name)
+{
+	struct nearest nearest;
+
+	nearest_init(&nearest, name);
+	nearest_try_described(&nearest, str_from_c(option_help.name), NULL);
+	for (const struct option *o = r->table; o != NULL && o->name != NULL; o++)
+		if (option_is_shown(o))
+			nearest_try_described(&nearest, str_from_c(o->name), o->help);
+	if (!nearest_is_related(&nearest))
+		return err_set(r->diag, ERR_INVAL, "unknown option --" STR_FMT, STR_ARG(name));
+	return err_set(r->diag, ERR_INVAL, "unknown option --" STR_FMT "; did you mean --" STR_FMT
+	    "?", STR_ARG(name), STR_ARG(nearest.best));
 }
 
 static enum err
@@ -242,11 +279,7 @@ read_long(struct parser *r, const char *word)
 		name.len = (size_t)(equals - word);
 	option = find_name(r->table, name);
 	if (option == NULL)
-		return err_set(r->diag, ERR_INVAL, "unknown option --" STR_FMT,
-		    STR_ARG(name));
-	if (!str_eq_c(name, option->name))
-		fprintf(stderr, "regent: warning: --" STR_FMT " is deprecated; "
-		    "use --%s\n", STR_ARG(name), option->name);
+		return reject_name(r, name);
 	return apply_option(r, option, equals != NULL ? equals + 1 : NULL);
 }
 

@@ -16,7 +16,7 @@ enum option_kind {
 	OPTION_COMMA_LIST, /* struct option_list; repeatable and comma-separated */
 	OPTION_NUMBER, /* uint64_t below UINT64_MAX, which can mean "unset" */
 	OPTION_ORDINAL, /* uint64_t of at least 1, so 0 can mean "unset" */
-	OPTION_DURATION, /* int64_t nanoseconds, from 500ms, 2m30s or 1d */
+	OPTION_DURATION, /* int64_t nanoseconds, from 500ms, 2m30s, 1d or 0 */
 	OPTION_UNTIL, /* int64_t nanoseconds from now until the given time */
 	OPTION_CHOICE, /* unsigned index into `choices` */
 	OPTION_PICK, /* array of bool, true only for the selected choice */
@@ -47,13 +47,17 @@ struct parsed_args {
 
 /* Parses the `n` arguments in `words` into `values`, the command's options
  * struct, which must already hold its defaults. Strings are borrowed from
- * `words`. Returns ERR_INVAL for an unknown flag or an invalid value. */
+ * `words`. Returns ERR_INVAL for an unknown flag or an invalid value, and suggests a
+ * similar one. */
 MUST_CHECK enum err options_parse(struct arena *arena,
     const struct option *table, const char *const *words, size_t n,
     void *values, struct parsed_args *ret, struct diag *diag);
 
 /* Returns the flag with the long name `name`, or NULL. `table` may be NULL. */
 const struct option *options_find(const struct option *table, const char *name);
+
+/* Returns false for hidden options and for OPA options that regent rejects. */
+bool option_is_shown(const struct option *option);
 
 /* Returns how many leading arguments are flags from `table` or their values.
  * main.c uses it to accept global flags before the command name. */

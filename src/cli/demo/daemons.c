@@ -206,7 +206,7 @@ demo_daemons_start(struct demo_daemons *d, unsigned port, struct diag *diag)
 		    "cluster: demo\n"
 		    "admin-socket: %u.sock\n"
 		    "agent-address: 127.0.0.1:%u\n"
-		    "db-max-size: 64\n"
+		    "db-max-size: 64MiB\n"
 		    "peers:\n%s", id, id, reserved, peers), diag) != OK ||
 		    demo_run_program((const char *[]){ regentd, "init", "--config", c->config,
 		    NULL }, diag) != OK ||

@@ -50,7 +50,7 @@ static const struct option demo_table[] = {
 	    "Exit after the last step instead of waiting for Ctrl-C", NULL },
 	{ "port", 0, OPTION_NUMBER, AT(port), "PORT",
 	    "Serve the dashboard on this port if it is free (default 7413)", NULL },
-	{ "timeout", 't', OPTION_DURATION, AT(timeout_ns), "TIME",
+	{ "timeout", 't', OPTION_DURATION, AT(timeout_ns), "DURATION",
 	    "Fail if an expected event takes longer than this (default 2m)", NULL },
 	{ 0 },
 };
@@ -454,8 +454,8 @@ static enum err
 keep_running(struct demo *demo, struct diag *diag)
 {
 	static const char *const examples[] = { "status", "explain target checkout",
-		"history circuit payments", ("rollout status --region " DEMO_REGION),
-		"target set checkout 2 --for 30s" };
+		"circuit history payments", ("rollout status --region " DEMO_REGION),
+		"target override checkout --replicas 2 --for 30s" };
 
 	print_text("\nThe dashboard stays at http://127.0.0.1:%u/, with the stopped rollout as a "
 	    "warning.\nIn another terminal, try:\n", demo->daemons.controllers[0].http_port);

@@ -30,7 +30,7 @@ add_client_error(struct doctor *doctor, enum exit_code code)
 	if (str_starts_with(str_from_c(text), STR("regent: ")))
 		text += strlen("regent: ");
 	if (code == EXIT_USAGE)
-		remedy = "Correct the flags or the context; see regent context list.";
+		remedy = "Correct the flags or the context; see regent auth context list.";
 	else if (strstr(text, "--socket") != NULL)
 		remedy = "Start regentd, or select a running one. If it exits, read its log.";
 	else if (strstr(text, "permission denied") != NULL ||
@@ -121,8 +121,8 @@ connect_to_controller(struct doctor *doctor)
 		return;
 	until = show_time_string(doctor->arena, pki_until_ns(pki));
 	if (pki_needs_renewal(pki, clock_wall_ns()))
-		doctor_add(doctor, SECTION_CONNECTION, CHECK_WARN, "Get a new one from regent pki "
-		    "issue.", "Your certificate expires at %s", until);
+		doctor_add(doctor, SECTION_CONNECTION, CHECK_WARN, "Get a new one from regent auth "
+		    "cert issue.", "Your certificate expires at %s", until);
 	else
 		doctor_ok(doctor, SECTION_CONNECTION, "your certificate is valid until %s", until);
 }

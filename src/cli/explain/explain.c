@@ -425,7 +425,7 @@ explain_missing(struct value agent, struct buf *out)
 	buf_add_c(out, "actuator: agent ");
 	show_text(agent, out);
 	buf_add_c(out, " is not registered, so this target is not scaled (see "
-	    "regent agent list)\n");
+	    "regent cluster agent list)\n");
 }
 
 /* Appends the lease holder and its last actuation, if the actuator is selected

@@ -1,7 +1,7 @@
 # The parts of the CustomResourceDefinitions that exist only in Kubernetes. crds.c merges
 # `spec` over the JSON Schema that `generated` names. After a change here or to a spec, run
 #
-#     regent crds > deploy/helm/regent/files/crds.yaml
+#     regent cluster crds > deploy/helm/regent/files/crds.yaml
 - names: {kind: ScalingTarget, plural: scalingtargets, singular: scalingtarget, shortNames: [rst], categories: [regent]}
   scope: Namespaced
   description: A ScalingTarget makes Regent scale a workload of the same namespace.

@@ -374,7 +374,8 @@ fallback_translate(struct translation *t, struct source_field fallback,
 
 	if (!keda_serves && !source_matches("currentReplicas|currentReplicasIfHigher", choice))
 		source_note(behavior, "Regent never scales in without metrics, so a workload "
-		    "above the fallback size keeps its size; use `regent target set` to lower it");
+		    "above the fallback size keeps its size; use "
+		    "`regent target override --replicas` to lower it");
 	if (source_matches("currentReplicas|currentReplicasIfLower", choice))
 		return;
 	wanted_s *= source_integer(polling, DEFAULT_POLLING_S, INT32_MAX);

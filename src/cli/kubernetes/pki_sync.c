@@ -1,4 +1,4 @@
-/* regent pki sync: reconciles the Kubernetes Secrets that hold a cluster's CA,
+/* regent auth cert sync: reconciles the Kubernetes Secrets that hold a cluster's CA,
  * certificates and bearer tokens. The Helm chart runs it as a Job and a CronJob.
  *
  * Every write is a create or is conditional on the resourceVersion, so concurrent runs
@@ -204,7 +204,7 @@ load_ca(struct sync *sync)
 	sync->ca_pem = secret_text(sync, &ca, "tls.crt");
 	if (pki_pem_until_ns(sync->ca_pem) <= clock_wall_ns())
 		return err_set(&sync->diag, ERR_INVAL, "tls.crt in the Secret %s has "
-		    "expired or is not a certificate: store a CA from regent pki init there",
+		    "expired or is not a certificate: store a CA from regent auth ca init there",
 		    ca.name);
 	e = write_ca_file(sync, "ca.pem", sync->ca_pem);
 	return e != OK ? e : write_ca_file(sync, "ca-key.pem", secret_text(sync, &ca, "tls.key"));
@@ -416,7 +416,7 @@ static const struct option sync_table[] = {
 	    "Issue a certificate for NAME, such as member/1; host names may follow after commas"),
 	SYNC_OPTION("issuer", LIST, issuers, "SECRET=REGION",
 	    "Issue an intermediate CA for the agents of a region"),
-	SYNC_OPTION("valid", DURATION, valid_ns, "TIME",
+	SYNC_OPTION("valid", DURATION, valid_ns, "DURATION",
 	    "Set the validity period of certificates and issuers (default 365d)"),
 	SYNC_OPTION("tokens", LIST, tokens, "SECRET=ROLES",
 	    "Generate a bearer token for each role, and a file for http-tokens"),
@@ -429,12 +429,12 @@ static const struct option sync_table[] = {
 
 static const struct sync_options sync_defaults = { .cluster = "regent", .valid_ns = 365 * DAY };
 
-const struct command command_pki_sync = {
-	.name = "pki sync",
+const struct command command_auth_cert_sync = {
+	.name = "auth cert sync",
 	.arguments = "NAMESPACE",
 	.args_min = 1,
 	.args_max = 1,
-	.summary = "Create and renew certificates in Kubernetes Secrets",
+	.summary = "Create and renew a PKI in Kubernetes Secrets",
 	.about = "Runs in a pod, with its service account; the Helm chart runs it at "
 	    "installation and then daily. A certificate is issued if it is missing, if its "
 	    "names or the CA have changed, or if less than a third of --valid remains. An "

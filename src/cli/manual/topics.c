@@ -11,17 +11,12 @@
 #define TABLE_PREFIX "<!-- table: "
 #define TABLE_SUFFIX " -->"
 
-/* Other names of topics: former names, command groups and common synonyms. */
+/* Other names of topics: common synonyms. */
 static const struct {
 	const char *alias, *name;
 } aliases[] = {
-	{ "access", "rbac" },
-	{ "applications", "client-library" },
 	{ "audit", "retention" },
 	{ "backup", "disaster-recovery" },
-	{ "bundle", "rollout" },
-	{ "cluster", "high-availability" },
-	{ "operating", "operations" },
 	{ "pki", "tls" },
 	{ "restore", "disaster-recovery" },
 	{ "role", "rbac" },
@@ -143,15 +138,19 @@ manual_find(const struct manual *manual, const char *name)
 }
 
 void
-manual_add_topic_list(struct buf *out)
+manual_add_topic_list(const struct manual *manual, struct buf *out)
 {
-	struct arena *arena = arena_new();
-	const struct manual *manual = load_contents(arena);
+	const char *group = NULL;
 
-	for (size_t i = 0; i < manual->topics.n; i++)
-		buf_printf(out, "  %-23s  %s\n", manual->topics.items[i].name,
-		    manual->topics.items[i].summary);
-	arena_free(arena);
+	buf_add_c(out, "Usage: regent help TOPIC\n");
+	for (size_t i = 0; i < manual->topics.n; i++) {
+		const struct topic *topic = &manual->topics.items[i];
+
+		if (topic->group != group)
+			buf_printf(out, "\n%s:\n", topic->group);
+		group = topic->group;
+		buf_printf(out, "  %-20s  %s\n", topic->name, topic->summary);
+	}
 }
 
 void

@@ -45,8 +45,8 @@ const struct manual *manual_load(struct arena *arena,
 /* Returns the topic with this name or alias, or NULL. */
 const struct topic *manual_find(const struct manual *manual, const char *name);
 
-/* Appends one line per topic: its name and summary. */
-void manual_add_topic_list(struct buf *out);
+/* Appends the name and summary of each topic, under the headings of their groups. */
+void manual_add_topic_list(const struct manual *manual, struct buf *out);
 
 /* Appends a topic as wrapped plain text. */
 void manual_add_text(const struct manual *manual, const struct topic *topic,

@@ -28,7 +28,7 @@ static const struct option add_table[] = { CLIENT_OPTIONS,
 	    "Post to this URL; - reads it from standard input", NULL },
 	{ "on", 0, OPTION_COMMA_LIST, offsetof(struct add_options, on), "CATEGORY",
 	    "Send only these categories (default all):" CATEGORY_WORDS, NULL },
-	{ "format", 'f', OPTION_CHOICE, offsetof(struct add_options, format), "FORMAT",
+	{ "format", 0, OPTION_CHOICE, offsetof(struct add_options, format), "FORMAT",
 	    "Use this message format; auto infers it from the URL", formats },
 	OPTION_REGION_OR_ALL, OPTION_NEW_REGION(AT(new_region)), OPTION_NOTE, { 0 } };
 

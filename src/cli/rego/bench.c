@@ -456,10 +456,10 @@ bench_run(const struct call *call)
 
 	if (policy_capabilities(call->arena, &options->policy,
 	    &b.capabilities, &diag) != OK)
-		return command_usage(&command_bench, "%s", diag.text);
+		return command_usage(&command_policy_bench, "%s", diag.text);
 	b.eval.host = policy_host(b.capabilities, NULL);
 	if (options->stdin_query == (call->n_args == 1))
-		return command_usage(&command_bench,
+		return command_usage(&command_policy_bench,
 		    "specify query argument or --stdin");
 	b.arena = arena_new();
 	e = prepare(&b);
@@ -473,8 +473,8 @@ bench_run(const struct call *call)
 	return code;
 }
 
-const struct command command_bench = {
-	.name = "bench",
+const struct command command_policy_bench = {
+	.name = "policy bench",
 	.arguments = "QUERY",
 	.args_max = 1,
 	.summary = "Benchmark a Rego query",

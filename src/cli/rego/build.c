@@ -513,11 +513,11 @@ build_run(const struct call *call)
 	enum err e;
 
 	if (options->target != 0)
-		return command_usage(&command_build, "--target %s is not supported; use opa build",
-		    targets[options->target]);
+		return command_usage(&command_policy_build,
+		    "--target %s is not supported; use opa build", targets[options->target]);
 	if (policy_capabilities(call->arena, &options->policy,
 	    &b.capabilities, &b.diag) != OK)
-		return command_usage(&command_build, "%s", b.diag.text);
+		return command_usage(&command_policy_build, "%s", b.diag.text);
 	b.data = b.manifest = value_object_from(NULL, 0);
 	if (keys && !options->bundle)
 		e = err_set(&b.diag, ERR_INVAL, "enable bundle mode (ie. "
@@ -537,8 +537,8 @@ build_run(const struct call *call)
 	return e == OK ? EXIT_OK : print_errors(&b);
 }
 
-const struct command command_build = {
-	.name = "build",
+const struct command command_policy_build = {
+	.name = "policy build",
 	.arguments = "PATH...",
 	.args_min = 1,
 	.args_max = SIZE_MAX,

@@ -55,8 +55,8 @@ capabilities_run(const struct call *call)
 	return e == OK ? EXIT_OK : EXIT_FAILED;
 }
 
-const struct command command_capabilities = {
-	.name = "capabilities",
+const struct command command_policy_capabilities = {
+	.name = "policy capabilities",
 	.arguments = "",
 	.args_min = 0,
 	.args_max = 0,

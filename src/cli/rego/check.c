@@ -104,7 +104,7 @@ check_run(const struct call *call)
 
 	if (policy_capabilities(call->arena, &options->policy,
 	    &opts.capabilities, &diag) != OK)
-		return command_usage(&command_check, "%s", diag.text);
+		return command_usage(&command_policy_check, "%s", diag.text);
 	arena_use_small_blocks(call->arena);
 	paths.capabilities = opts.capabilities;
 	policy_options.compatible[REGO_V0] &= !options->both;
@@ -144,8 +144,8 @@ check_run(const struct call *call)
 	return EXIT_FAILED;
 }
 
-const struct command command_check = {
-	.name = "check",
+const struct command command_policy_check = {
+	.name = "policy check",
 	.arguments = "PATH...",
 	.args_min = 1,
 	.args_max = SIZE_MAX,

@@ -61,8 +61,8 @@ deps_run(const struct call *call)
 	return e == OK ? EXIT_OK : EXIT_FAILED;
 }
 
-const struct command command_deps = {
-	.name = "deps",
+const struct command command_policy_deps = {
+	.name = "policy deps",
 	.arguments = "QUERY",
 	.args_min = 1,
 	.args_max = 1,

@@ -611,41 +611,41 @@ check_options(const struct call *call, struct evaluation *ev)
 	struct diag diag = { 0 };
 
 	if (options->stdin_query == (call->n_args == 1))
-		return command_usage(&command_eval,
+		return command_usage(&command_policy_eval,
 		    "specify exactly one of QUERY and --stdin");
 	if (options->fail && options->fail_defined)
-		return command_usage(&command_eval,
+		return command_usage(&command_policy_eval,
 		    "--fail and --fail-defined are mutually exclusive");
 	if (options->stdin_input && options->stdin_query)
-		return command_usage(&command_eval, "--stdin and --stdin-input "
+		return command_usage(&command_policy_eval, "--stdin and --stdin-input "
 		    "are mutually exclusive");
 	if (options->stdin_input && options->input != NULL)
-		return command_usage(&command_eval, "--stdin-input and --input "
+		return command_usage(&command_policy_eval, "--stdin-input and --input "
 		    "are mutually exclusive");
 	if (options->partial ? options->format > REPORT_PRETTY &&
 		    options->format != FORMAT_SOURCE :
 			       options->format == FORMAT_SOURCE)
-		return command_usage(&command_eval,
+		return command_usage(&command_policy_eval,
 		    "--format %s is not supported for %s evaluation",
 		    eval_formats[options->format],
 		    options->partial ? "partial" : "full");
 	if (options->count == 0)
-		return command_usage(&command_eval,
+		return command_usage(&command_policy_eval,
 		    "--count must be at least 1");
 	if (options->strict_errors && options->show_errors)
-		return command_usage(&command_eval, "--strict-builtin-errors "
+		return command_usage(&command_policy_eval, "--strict-builtin-errors "
 		    "and --show-builtin-errors are mutually exclusive");
 	for (size_t i = 0; i < options->profile_sort.n; i++)
 		if (!profile_is_key(options->profile_sort.items[i]))
-			return command_usage(&command_eval, "--profile-sort: "
+			return command_usage(&command_policy_eval, "--profile-sort: "
 			    "unknown key %s", options->profile_sort.items[i]);
 	if (options->coverage_runs.given &&
 	    cover_select_passes(&ev->cover, options->coverage_runs.items,
 		options->coverage_runs.n, &diag) != OK)
-		return command_usage(&command_eval, "%s", diag.text);
+		return command_usage(&command_policy_eval, "%s", diag.text);
 	if (policy_capabilities(call->arena, &options->policy,
 	    &ev->capabilities, &diag) != OK)
-		return command_usage(&command_eval, "%s", diag.text);
+		return command_usage(&command_policy_eval, "%s", diag.text);
 	ev->host = *policy_host(ev->capabilities, NULL);
 	return EXIT_OK;
 }
@@ -729,8 +729,8 @@ eval_run(const struct call *call)
 static const struct eval_options eval_defaults = {
 	.profile_limit = NOT_GIVEN, .count = 1 };
 
-const struct command command_eval = {
-	.name = "eval",
+const struct command command_policy_eval = {
+	.name = "policy eval",
 	.arguments = "QUERY",
 	.args_max = 1,
 	.summary = "Evaluate a Rego query",

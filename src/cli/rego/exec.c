@@ -568,7 +568,7 @@ exec_run(const struct call *call)
 	x.decision = options->decision != NULL ? options->decision :
 	    x.config.decision != NULL ? x.config.decision : "/system/main";
 	if (strlen(x.decision) > DECISION_MAX)
-		return command_usage(&command_exec, "--decision is too long");
+		return command_usage(&command_policy_exec, "--decision is too long");
 	x.arena = arena_new();
 	if (prepare(&x, &errors) == OK)
 		code = run_all(&x);
@@ -583,8 +583,8 @@ exec_run(const struct call *call)
 	return code;
 }
 
-const struct command command_exec = {
-	.name = "exec",
+const struct command command_policy_exec = {
+	.name = "policy exec",
 	.arguments = "[PATH...]",
 	.args_max = SIZE_MAX,
 	.summary = "Evaluate a decision for each of many input files",

@@ -400,8 +400,8 @@ fmt_run(const struct call *call)
 	return code;
 }
 
-const struct command command_fmt = {
-	.name = "fmt",
+const struct command command_policy_fmt = {
+	.name = "policy fmt",
 	.arguments = "[PATH...]",
 	.args_max = SIZE_MAX,
 	.summary = "Format Rego files",

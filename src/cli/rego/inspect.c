@@ -422,8 +422,8 @@ inspect_run(const struct call *call)
 	return e == OK ? EXIT_OK : EXIT_FAILED;
 }
 
-const struct command command_inspect = {
-	.name = "inspect",
+const struct command command_policy_inspect = {
+	.name = "policy inspect",
 	.arguments = "PATH",
 	.args_min = 1,
 	.args_max = 1,

@@ -62,8 +62,8 @@ lsp_run(const struct call *call)
 	return code;
 }
 
-const struct command command_lsp = {
-	.name = "lsp",
+const struct command command_policy_lsp = {
+	.name = "policy lsp",
 	.arguments = "",
 	.summary = "Run the Rego language server (LSP)",
 	.about =

@@ -93,8 +93,8 @@ parse_run(const struct call *call)
 	return e == OK ? EXIT_OK : EXIT_FAILED;
 }
 
-const struct command command_parse = {
-	.name = "parse",
+const struct command command_policy_parse = {
+	.name = "policy parse",
 	.arguments = "FILE",
 	.args_min = 1,
 	.args_max = SIZE_MAX,

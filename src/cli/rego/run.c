@@ -506,15 +506,15 @@ run_run(const struct call *call)
 
 	if (options->watch &&
 	    watch_new(call->args, call->n_args, &shell.watch, &diag) != OK)
-		return command_usage(&command_run, "%s", diag.text);
+		return command_usage(&command_policy_run, "%s", diag.text);
 	code = options->serve.on ? serve_run(call, &options->serve,
 	    &options->policy, read_files, &shell.watch) : run_repl(&shell);
 	watch_free(shell.watch);
 	return code;
 }
 
-const struct command command_run = {
-	.name = "run",
+const struct command command_policy_run = {
+	.name = "policy run",
 	.arguments = "[PATH...]",
 	.args_max = SIZE_MAX,
 	.summary = "Start a Rego REPL or an OPA-compatible server",

@@ -53,15 +53,15 @@ sign_run(const struct call *call)
 	struct diag diag = { 0 };
 
 	if (options->signing.signing_key == NULL)
-		return command_usage(&command_sign, SIGNING_KEY_MISSING);
+		return command_usage(&command_policy_sign, SIGNING_KEY_MISSING);
 	if (!options->bundle)
-		return command_usage(&command_sign, "enable bundle mode (ie. "
+		return command_usage(&command_policy_sign, "enable bundle mode (ie. "
 		    "--bundle) to sign bundle files or directories");
 	return sign(call, &diag) == OK ? EXIT_OK : signing_failed(&diag);
 }
 
-const struct command command_sign = {
-	.name = "sign",
+const struct command command_policy_sign = {
+	.name = "policy sign",
 	.arguments = "PATH...",
 	.args_min = 1,
 	.args_max = SIZE_MAX,

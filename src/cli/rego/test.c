@@ -296,7 +296,7 @@ check_options(const struct test_options *options, enum exit_code *ret)
 		*ret = EXIT_OK;
 	} else if (options->threshold != NULL &&
 	    !is_number(options->threshold)) {
-		*ret = command_usage(&command_test, "--threshold must be a "
+		*ret = command_usage(&command_policy_test, "--threshold must be a "
 		    "number, not %s", options->threshold);
 	} else if (!(test_threshold(options) >= 0 &&
 	    test_threshold(options) <= 100)) {
@@ -326,12 +326,12 @@ run_tests(const struct call *call)
 
 	if (policy_capabilities(call->arena, &run.options->policy,
 	    &run.capabilities, &diag) != OK)
-		return command_usage(&command_test, "%s", diag.text);
+		return command_usage(&command_policy_test, "%s", diag.text);
 	cover_init(&run.cover, call->arena);
 	if (run.options->coverage_runs.given &&
 	    cover_select_passes(&run.cover, run.options->coverage_runs.items,
 		run.options->coverage_runs.n, &diag) != OK)
-		return command_usage(&command_test, "%s", diag.text);
+		return command_usage(&command_policy_test, "%s", diag.text);
 	run.eval.seed = (uint64_t)clock_wall_ns();
 	run.eval.strict_errors = run.options->strict_errors;
 	e = compile(&run, &errors);
@@ -404,8 +404,8 @@ test_command_run(const struct call *call)
 	return options->watch ? run_and_watch(call) : run_tests(call);
 }
 
-const struct command command_test = {
-	.name = "test",
+const struct command command_policy_test = {
+	.name = "policy test",
 	.arguments = "PATH...",
 	.args_min = 1,
 	.args_max = SIZE_MAX,
@@ -422,7 +422,7 @@ const struct command command_test = {
 	    "includes {\"proposed\", \"state\", \"reason\", \"opens\", "
 	    "\"permits\", \"trace\"}; see "
 	    "policies/README.md.\n\nregent.simulate(scenario) runs a "
-	    "scenario against the policies under test, as regent simulate "
+	    "scenario against the policies under test, as regent policy simulate "
 	    "does, and returns the call outcomes and decisions; see regent "
 	    "help scenarios. Put tests that call either function in "
 	    "*_pipeline_test.rego files, so that opa test --ignore can skip "

@@ -11,12 +11,12 @@ struct report_options {
 	unsigned output;
 };
 
-enum { OUTPUT_TABLE, OUTPUT_JSON, OUTPUT_HTML };
-static const char *const outputs[] = { "table", "json", "html", NULL };
+enum { OUTPUT_TEXT, OUTPUT_HTML };
+static const char *const outputs[] = { "text", "html", NULL };
 
 #define AT(field) offsetof(struct report_options, field)
 static const struct option report_table[] = {
-	{ "since", 0, OPTION_DURATION, AT(since_ns), "TIME",
+	{ "since", 0, OPTION_DURATION, AT(since_ns), "DURATION",
 	    "Report on this period, such as 30m or 24h (default 7d)", NULL },
 	{ "region", 'r', OPTION_TEXT, AT(region), "REGION",
 	    "Include only the targets of this region", NULL },
@@ -46,7 +46,6 @@ run_report(const struct call *call)
 
 	if (options->since_ns < NS_PER_S)
 		return command_usage(call->command, "--since must be at least 1s");
-	client.json |= options->output == OUTPUT_JSON;
 	code = client_discover(&client, call->arena);
 	if (code == EXIT_OK && call->n_args != 0)
 		code = key_expand(&client, call->arena, call->args[0], "target list", &key);

@@ -15,13 +15,13 @@ struct rollout_flags {
 	    "Show the rollout's progress and exit with its verdict: 0 promoted, 3 failed, " \
 	    "4 inconclusive, 5 aborted or superseded", NULL }
 #define ROLLOUT_OPTIONS(type, member) \
-	{ "replay", 0, OPTION_TEXT, offsetof(type, member.replay), "TIME", \
+	{ "replay", 0, OPTION_TEXT, offsetof(type, member.replay), "DURATION", \
 	    "Roll out in steps, and replay this much history; 0 skips the step", NULL }, \
-	{ "shadow", 0, OPTION_TEXT, offsetof(type, member.shadow), "TIME", \
+	{ "shadow", 0, OPTION_TEXT, offsetof(type, member.shadow), "DURATION", \
 	    "Roll out in steps, and evaluate without effect for this long", NULL }, \
-	{ "canary", 0, OPTION_TEXT, offsetof(type, member.canary), "TIME", \
+	{ "canary", 0, OPTION_TEXT, offsetof(type, member.canary), "DURATION", \
 	    "Roll out in steps, and control only the canary for this long", NULL }, \
-	{ "watch", 0, OPTION_TEXT, offsetof(type, member.watch), "TIME", \
+	{ "watch", 0, OPTION_TEXT, offsetof(type, member.watch), "DURATION", \
 	    "Roll out in steps, and roll back a regression for this long after promotion", \
 	    NULL }, \
 	{ "approve", 0, OPTION_TEXT, offsetof(type, member.approve), "REASON", \

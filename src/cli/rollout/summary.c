@@ -161,7 +161,7 @@ conclude_stopped(const struct rollout_view *view, struct buf *out)
 	/* A later step usually fails on its outcomes, which an approval does not overrule. */
 	if (r->step < ROW_STEP_CANARY && r->approved_by.len == 0)
 		rollout_write_hint(view, "If the change is intended:", "rollout approve",
-		    " --reason TEXT", out);
+		    " --note TEXT", out);
 	rollout_write_hint(view, "Dismiss the alert:", "rollout abort", "", out);
 }
 
@@ -199,7 +199,7 @@ rollout_write_conclusion(const struct rollout_view *view, struct buf *out)
 		    r->step == ROW_STEP_CANARY ? ", and still controls the canary" : "",
 		    view->active);
 		rollout_write_hint(view, "Go on without the evidence:", "rollout approve",
-		    " --reason TEXT", out);
+		    " --note TEXT", out);
 		rollout_write_hint(view, "End the rollout:", "rollout abort", "", out);
 		break;
 	case ROLLOUT_STATE_FAILED:

@@ -20,7 +20,7 @@ struct bootstrap_options {
 
 #define AT(field) offsetof(struct bootstrap_options, field)
 static const struct option bootstrap_table[] = {
-	{ "out", 'o', OPTION_TEXT, AT(out), "DIR", "Create this directory (required)", NULL },
+	{ "out", 0, OPTION_TEXT, AT(out), "DIR", "Create this directory (required)", NULL },
 	{ "cluster", 0, OPTION_TEXT, AT(cluster), "NAME",
 	    "Set the cluster name (default regent)", NULL },
 	{ "prometheus", 0, OPTION_TEXT, AT(prometheus), "URL",

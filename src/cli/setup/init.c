@@ -32,7 +32,7 @@ static const struct option init_table[] = {
 	    "Propose a target for each resource that this plugin can scale", NULL },
 	{ "region", 'r', OPTION_TEXT, AT(region), "REGION",
 	    "Put the objects into this region (default local)", NULL },
-	{ "namespace", 0, OPTION_TEXT, AT(space), "NAME",
+	{ "namespace", 'n', OPTION_TEXT, AT(space), "NAME",
 	    "Use this namespace for services that have none (default: the name of DIR)", NULL },
 	{ "agent", 0, OPTION_TEXT, AT(agent), "ID",
 	    "Let this agent scale the targets (default node-1)", NULL },

@@ -1,4 +1,4 @@
-/* regent plot: draws the recent history and metrics of a target or circuit as
+/* regent target|circuit plot: draws the recent history and metrics of a target or circuit as
  * terminal charts or SVG. */
 #include <math.h>
 #include <stdlib.h>
@@ -30,7 +30,7 @@ static const char *const outputs[] = { "text", "svg", NULL };
 
 #define AT(field) offsetof(struct plot_options, field)
 static const struct option plot_table[] = {
-	{ "since", 0, OPTION_DURATION, AT(since_ns), "TIME",
+	{ "since", 0, OPTION_DURATION, AT(since_ns), "DURATION",
 	    "Plot this period, such as 30m or 7d (default 3h, the retention of "
 	    "plotted metrics)",
 	    NULL },
@@ -299,8 +299,8 @@ run_plot(const struct call *call)
 }
 
 #define PLOT(kind, summary_) \
-	const struct command command_plot_##kind = { \
-		.name = "plot " #kind, \
+	const struct command command_##kind##_plot = { \
+		.name = #kind " plot", \
 		.arguments = "KEY", \
 		.args_min = 1, \
 		.args_max = 1, \
@@ -315,6 +315,5 @@ run_plot(const struct call *call)
 		.run = run_plot, \
 	}
 
-PLOT(target, "Plot a target's proposed, desired and observed replicas and its "
-    "metrics");
+PLOT(target, "Plot a target's replica counts and its metrics");
 PLOT(circuit, "Plot a circuit's state and its metrics");

@@ -1,4 +1,4 @@
-/* regent top: a live ncurses dashboard of targets and circuits, with
+/* regent cluster top: a live ncurses dashboard of targets and circuits, with
  * interactive overrides.
  *
  * The terminal is restored on every exit path, including fatal signals, so the
@@ -577,8 +577,8 @@ run_top(const struct call *call)
 
 static const struct option top_table[] = { CLIENT_OPTIONS, { 0 } };
 
-const struct command command_top = {
-	.name = "top",
+const struct command command_cluster_top = {
+	.name = "cluster top",
 	.arguments = "",
 	.summary = "Show a live view of targets and circuits",
 	.about =

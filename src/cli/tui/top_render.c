@@ -1,4 +1,4 @@
-/* Column layout and row formatting for `regent top`. */
+/* Column layout and row formatting for `regent cluster top`. */
 #include "cli/tui/top_render.h"
 
 #include <inttypes.h>

@@ -1,4 +1,4 @@
-/* Formats the lines of `regent top` from the leader's dashboard API responses
+/* Formats the lines of `regent cluster top` from the leader's dashboard API responses
  * (controller/dashboard/routes.h). It does not use the terminal. Lines are
  * appended without a newline. */
 #pragma once

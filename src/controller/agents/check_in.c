@@ -120,7 +120,7 @@ check_in_note_failure(struct agent_server *server, const char *host, const char 
 		const char *error, *text; /* `error` is from pki_session_error() */
 	} alerts[] = {
 		{ "the peer rejected our certificate: certificate revoked",
-		    "Its deny list has this controller. If regent pki revocations "
+		    "Its deny list has this controller. If regent auth revocation list "
 		    "does not, it obeyed another controller: check its controllers, "
 		    "and empty its data directory." },
 		{ "the peer rejected our certificate: unknown CA",

@@ -85,7 +85,7 @@ enrollment_create_token(const struct enrollment *enrollment,
 	*proposal = (struct token_proposal){ rt, request };
 	if (rt->pki == NULL || !pki_has_issuer(rt->pki))
 		request_fail(request, ERR_UNSUPPORTED, "this controller has no "
-		    "certificate issuer: create one with `regent pki issuer` "
+		    "certificate issuer: create one with `regent auth issuer init` "
 		    "and put it in each controller's --pki-dir");
 	else if (rt->url == NULL)
 		request_fail(request, ERR_UNSUPPORTED, "agents cannot enroll, "

@@ -55,7 +55,7 @@ propose_delete(struct agent_gc *gc, const struct candidate *expired)
 			.last = value_int(expired->last),
 			.note = value_string_c(arena_printf(arena,
 			    "%s: expired",
-			    expired->agent)))), /* same format as `agent delete` */
+			    expired->agent)))), /* same format as `cluster agent delete` */
 		.principal = runtime_principal(gc->rt, arena) };
 	struct diag diag = { 0 };
 

@@ -10,6 +10,6 @@
 void agent_gc_start(const struct runtime *rt, struct replica *replica,
     const struct agent_registry *registry);
 
-/* Returns true if the agent has no row, for example after `agent delete`. A
+/* Returns true if the agent has no row, for example after `cluster agent delete`. A
  * running agent must then register again. */
 bool agent_is_unregistered(const struct replica *replica, struct str agent);

@@ -60,7 +60,7 @@ void agent_registry_free(struct agent_registry *registry);
 /* Removes expired records. Call every second. */
 void agent_registry_expire(struct agent_registry *registry, int64_t now_ns);
 
-/* Returns a summary of the agent for `agent list` in `arena`, or undefined if
+/* Returns a summary of the agent for `cluster agent list` in `arena`, or undefined if
  * nothing is known. */
 struct value agent_registry_describe(const struct agent_registry *registry,
     struct arena *arena, struct str agent);

@@ -20,7 +20,6 @@
 	FIELD(if_revision, ANY, OPTIONAL, "required current revision") \
 	FIELD(create_region, BOOL, OPTIONAL, "allow an unknown region") \
 	FIELD(stop_on_difference, BOOL, OPTIONAL, "stop if the dry run differs") \
-	FIELD(max_change_percent, U64, NO_DEFAULT, "tolerated change, in percent") \
 	FIELD(dry_run, BOOL, OPTIONAL, "validate only; change nothing") \
 	FIELD(deletion, BOOL, OPTIONAL, "the dry run is that of a deletion") \
 	FIELD(approve, STR, OPTIONAL, "reason to apply a change that would be held") \
@@ -224,7 +223,7 @@ run_dry_run(struct submission *submission, const struct data_change *change, str
 	data_history_read(row, &history);
 	submission->dry_run = dry_run(&(struct dry_run_options){ .service = submission->service,
 	    .region = d->region, .document = change, .peaks = history.peaks,
-	    .percent = submission->args.max_change_percent, .queried = submission->queried,
+	    .queried = submission->queried,
 	    .request = d->request }, submission->arena);
 	submission->unchanged = submission->dry_run.may_pass_later &&
 	    d->undecided != NULL && strcmp(d->undecided, submission->sha256) == 0;
@@ -296,7 +295,7 @@ finish_held(struct submission *submission, const struct held_change *held)
 	    STR_ARG(d->region), STR_ARG(d->path), STR_ARG(held->reason));
 	finish(submission, d->pull != 0 ? OK : ERR_HELD, arena_printf(submission->arena,
 	    "the change is held and has no effect yet: " STR_FMT "\n"
-	    "To apply it:  regent data approve %s --reason TEXT\n"
+	    "To apply it:  regent data approve %s --note TEXT\n"
 	    "To drop it:   regent data reject %s%s" STR_FMT, STR_ARG(held->reason), args, args,
 	    settings.len == 0 ? "" : "\nChanged settings of ", STR_ARG(settings)),
 	    VALUE_UNDEF, 0);

@@ -22,7 +22,6 @@ struct dry_run_options {
 	const struct data_change *document;
 	const struct spec_change *spec;
 	struct value peaks; /* from the document's previous dry run, or undefined */
-	uint64_t percent; /* report changes larger than this; UINT64_MAX = default */
 	struct request *request; /* gives the deadline and receives notes; may be NULL */
 	/* The latest Prometheus results, in the format of pipeline_tick.queried. */
 	struct value queried;

@@ -14,7 +14,7 @@
 #include "decision/rollout/stress.h"
 
 enum {
-	CHANGE_PERCENT = 50, /* default threshold for listing a difference */
+	CHANGE_PERCENT = 50, /* threshold for listing a difference */
 	LISTED_MAX = 20, /* differences that are listed */
 	REASON_FINDINGS_MAX = 3, /* findings that the reason quotes */
 	REASON_FINDING_BYTES = 300,
@@ -210,7 +210,6 @@ static void
 compare_live(struct run *run, struct finding *f)
 {
 	struct difference *d = &f->difference;
-	uint64_t percent = run->options->percent;
 	const char *risk = NULL;
 
 	run->tick->tick_ns = latest_tick_ns(f->ref.tick);
@@ -227,7 +226,7 @@ compare_live(struct run *run, struct finding *f)
 		f->verdict = ROW_VERDICT_FAILED;
 	else if (d->failures[BEFORE] == PIPELINE_OK && (d->failures[AFTER] != PIPELINE_OK ||
 	    fabs(capacity(d, AFTER) - capacity(d, BEFORE)) * 100 >
-	    capacity(d, BEFORE) * (double)(percent == UINT64_MAX ? CHANGE_PERCENT : percent)))
+	    capacity(d, BEFORE) * CHANGE_PERCENT))
 		f->verdict = ROW_VERDICT_PASSED;
 }
 

@@ -142,7 +142,6 @@ run_dry_run(struct push *push, const struct bundle *bundle)
 		.region = request->routing.region,
 		.bundle = bundle,
 		.sha256 = push->sha256,
-		.percent = push->args.max_change_percent,
 		.request = request,
 		.queried = push->queried,
 	};
@@ -581,7 +580,7 @@ bundle_note_source(struct request *request)
 		    "region " STR_FMT
 		    " polls a bundle source: this version stays active until a "
 		    "new one appears at " STR_FMT
-		    "; stop polling with `regent bundle source set --stop`",
+		    "; stop polling with `regent bundle source delete`",
 		    STR_ARG(region), STR_ARG(pull.source.url));
 	}
 	state_view_close(view);

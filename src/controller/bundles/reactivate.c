@@ -202,7 +202,7 @@ bundle_reactivate(struct bundle_service *service, struct request *request,
 		return;
 	*r = (struct reactivation){ .request = request, .kind = kind, .args = args,
 		.owner = request->routing.region, .options = { .service = service,
-			.region = request->routing.region, .percent = UINT64_MAX,
+			.region = request->routing.region,
 			.request = request } };
 	if (kind == STATE_DELETE_BUNDLE) {
 		r->approved = dry_run_take_approval(request->arena, &r->args);

@@ -43,7 +43,6 @@ void bundle_note_source(struct request *request);
 	FIELD(activate, ANY, OPTIONAL, "false stores without activating") \
 	FIELD(stop_on_difference, BOOL, OPTIONAL, "stop if the dry run differs") \
 	FIELD(dry_run, BOOL, OPTIONAL, "validate only; change nothing") \
-	FIELD(max_change_percent, U64, NO_DEFAULT, "tolerated change, in percent") \
 	FIELD(create_region, BOOL, OPTIONAL, "allow an unknown region") \
 	FIELD(rules, MAP, OPTIONAL, "overrides of the rollout rules") \
 	FIELD(approve, STR, OPTIONAL, "reason for approving a large change") \

@@ -130,7 +130,7 @@ check_requirement(const struct requirement *required, struct str owner,
 	else if (str_eq(required->region, owner))
 		e = err_set(diag, ERR_REFUSED, "the bundle is not signed by a key "
 		    "of this region (%s): sign it with `regent build --signing-key`, "
-		    "and see `regent signing-key list`", inner.text);
+		    "and see `regent auth signing-key list`", inner.text);
 	else
 		e = err_set(diag, ERR_REFUSED, "region " STR_FMT " would use the "
 		    "default bundle, which is not signed by a key of that region "

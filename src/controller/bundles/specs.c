@@ -154,7 +154,7 @@ start_dry_run(struct bundle_service *service, struct edit *edit)
 	    STR_ARG(scope.region), STR_ARG(scope.space));
 
 	edit->options = (struct dry_run_options){ .service = service, .region = scope.region,
-		.spec = &edit->change, .percent = UINT64_MAX, .request = request };
+		.spec = &edit->change, .request = request };
 	IGNORE_RESULT(prometheus_latest(service->prometheus, request->arena,
 	    &edit->options.queried));
 	if (net_pool_submit_for(service->rt->background_pool, str_from_c(tenant), dry_run_job,

@@ -188,8 +188,8 @@ staging_check_delete(struct state_view *view, struct str region, struct arena *a
 	if (e != OK || !s.active.known || !value_defined(s.rules))
 		return e;
 	return err_set(diag, ERR_REFUSED, "cannot delete the active bundle: region " STR_FMT
-	    " requires staging; an admin can run `regent region set " STR_FMT " --staging off`",
-	    STR_ARG(region), STR_ARG(region));
+	    " requires staging; an admin can run `regent cluster region set " STR_FMT
+	    " --staging off`", STR_ARG(region), STR_ARG(region));
 }
 
 /* Planning */
@@ -217,7 +217,7 @@ apply_overrides(const struct staging *s, const struct staging_request *r,
 		    (is_set && (rule->kind == UPPER_LIMIT ? to > from : to < from)))
 			return err_set(diag, ERR_REFUSED, "cannot change %s from %s to %s: "
 			    "that weakens the staging of region " STR_FMT "; use `regent rollout "
-			    "promote` for one version, or `regent region set`", rule->name,
+			    "promote` for one version, or `regent cluster region set`", rule->name,
 			    rule_text(r->request->arena, rule, from),
 			    rule_text(r->request->arena, rule, to),
 			    STR_ARG(r->request->routing.region));
@@ -263,7 +263,8 @@ plan_kept_rules(const struct staging *s, const struct staging_request *r,
 	plan->kept = value_defined(plan->rules) ? s->rules : next;
 	if (value_defined(next) && !value_eq(next, own))
 		request_add_note(r->request, "the bundle omits or weakens data.regent.rollout, "
-		    "so the earlier rules stay in force: change them with `regent region set`");
+		    "so the earlier rules stay in force: change them with "
+		    "`regent cluster region set`");
 }
 
 /* Handles the rollout that the new version replaces. */

@@ -23,38 +23,38 @@ enum { PULL_TOKEN_MAX = 8 << 10 }; /* Size limit of a token file, in bytes. */
 
 static const struct config_key controller_keys[] = {
 	KEY_WITH_EXAMPLE("id", NUMBER, id, 1, UINT32_MAX, "1",
-	    "Set this member's numeric ID. A replacement member reuses the ID."),
+	    "Set this member's numeric ID. A replacement member reuses the ID.", CONFIG_COMMON),
 	KEY("data-dir", PATH, data_dir, "/var/lib/regentd", 0, 0, "",
-	    "Store the state and the Raft log in this directory."),
+	    "Store the state and the Raft log in this directory.", CONFIG_COMMON),
 	KEY("cluster", TEXT, cluster_name, "regent", 0, 0, "",
-	    "Set the cluster name, which must be the same on all members."),
+	    "Set the cluster name, which must be the same on all members.", CONFIG_COMMON),
 	KEY_WITH_EXAMPLE("peers", TEXTS, peers, 0, 0,
 	    "1=127.0.0.1:7414, 2=127.0.0.1:7424, 3=127.0.0.1:7434",
 	    "List the initial members, including this one, as ID=HOST:PORT. "
 	    "HOST is an IP address or, with pki-dir, a DNS name. "
-	    "Later membership changes are stored in the cluster."),
+	    "Later membership changes are stored in the cluster.", CONFIG_COMMON),
 	KEY("peer-address", TEXT, peer_address, NULL, 0, 0, "",
 	    "Listen for other members on this address instead of the one in "
 	    "peers. If that is a DNS name, the default is 0.0.0.0 and its port."),
 	KEY("admin-socket", PATH, admin_socket, "/run/regentd/admin.sock", 0, 0,
-	    "", "Listen for the regent CLI on this Unix socket."),
+	    "", "Listen for the regent CLI on this Unix socket.", CONFIG_COMMON),
 	KEY("admin-address", TEXT, admin_address, "", 0, 0, "",
 	    "Listen on HOST:PORT for remote clients (regent --server). "
-	    "Requires pki-dir. Empty disables it."),
+	    "Requires pki-dir. Empty disables it.", CONFIG_COMMON),
 	KEY("agent-address", TEXT, agent_address, "127.0.0.1:7410", 0, 0, "",
 	    "Listen for agents on this address. A non-loopback address requires "
-	    "pki-dir."),
+	    "pki-dir.", CONFIG_COMMON),
 	KEY("http-address", TEXT, http_address, "127.0.0.1:7413", 0, 0, "",
 	    "Serve the dashboard, /metrics, /health, the REST APIs and agent "
 	    "enrollment on this address. Empty disables it. A non-loopback "
 	    "address uses TLS with pki-dir, and requires a certificate or "
-	    "token for everything but /health."),
+	    "token for everything but /health.", CONFIG_COMMON),
 	KEY("grpc-address", TEXT, grpc_address, "", 0, 0, "",
 	    "Serve gRPC on this address, such as 127.0.0.1:7416, with the same "
-	    "authentication as http-address. Empty disables it."),
+	    "authentication as http-address. Empty disables it.", CONFIG_COMMON),
 	KEY("http-tokens", PATH, http_tokens, "", 0, 0, "",
 	    "Read bearer tokens from this file, one ROLE TOKEN per line. The "
-	    "only role is viewer."),
+	    "only role is viewer.", CONFIG_COMMON),
 	KEY_WITH_EXAMPLE("http-hosts", TEXTS, http_hosts, 0, 0,
 	    "regent.example",
 	    "Accept these names in the Host header, in addition to the names "
@@ -63,7 +63,7 @@ static const struct config_key controller_keys[] = {
 	    "us=https://regent-us.example:7413",
 	    "Link from the dashboard to those of other clusters, each as NAME=URL.",
 	    CONFIG_RELOADABLE),
-	KEY("front-proxy", PATH, front_proxy, "", 0, 0, "",
+	KEY("front-proxy-ca-file", PATH, front_proxy, "", 0, 0, "",
 	    "Trust this PEM CA for the Kubernetes front proxy, so that the API "
 	    "server can read external metrics. It is "
 	    "requestheader-client-ca-file in the ConfigMap "
@@ -74,13 +74,10 @@ static const struct config_key controller_keys[] = {
 	    "(requestheader-allowed-names)."),
 	KEY("oidc-issuer", TEXT, oidc.issuer, "", 0, 0, "",
 	    "Accept ID tokens of the OpenID Connect provider with this issuer "
-	    "URL. Requires oidc-audience."),
+	    "URL. Requires oidc-audience.", CONFIG_COMMON),
 	KEY("oidc-audience", TEXT, oidc.audience, "", 0, 0, "",
 	    "Require this audience in tokens. It is Regent's client ID at the "
-	    "provider."),
-	KEY("oidc-jwks-url", TEXT, oidc.jwks_url, "", 0, 0, "",
-	    "Load the provider's keys from this URL instead of the discovered "
-	    "one."),
+	    "provider.", CONFIG_COMMON),
 	KEY("oidc-ca-file", PATH, oidc.ca_file, "", 0, 0, "",
 	    "Verify the provider's certificate with the CAs in this PEM file."),
 	KEY("oidc-username-claim", TEXT, oidc.username_claim, "sub", 0, 0, "",
@@ -101,13 +98,13 @@ static const struct config_key controller_keys[] = {
 	    "document writes are authorized by roles only."),
 	KEY("prometheus-url", TEXT, prometheus_url, "", 0, 0, "",
 	    "Send targets' PromQL queries to this server, http://HOST:PORT.",
-	    CONFIG_RELOADABLE),
+	    CONFIG_RELOADABLE, CONFIG_COMMON),
 	KEY("prometheus-headers", PATH, prometheus_headers, "", 0, 0, "",
 	    "Send the Name: value lines of this file as headers to prometheus-url.",
-	    CONFIG_RELOADABLE),
+	    CONFIG_RELOADABLE, CONFIG_COMMON),
 	KEY("prometheus-pki", PATH, prometheus_pki, "", 0, 0, "",
 	    "Verify prometheus-url with ca.pem in this directory, and authenticate "
-	    "with cert.pem and key.pem if they exist.", CONFIG_RELOADABLE),
+	    "with cert.pem and key.pem if they exist.", CONFIG_RELOADABLE, CONFIG_COMMON),
 	KEY_WITH_EXAMPLE("prometheus-servers", TEXTS, prometheus_servers, 0, 0,
 	    "thanos https://thanos.example allow=eu/shop",
 	    "Define servers that a target's metrics select by name. Each entry is "
@@ -134,11 +131,11 @@ static const struct config_key controller_keys[] = {
 	    "default/kubernetes",
 	    "Let these agents, as REGION/ID, write the targets, circuits and bundle "
 	    "of their region from Kubernetes custom resources. An entry may be a "
-	    "comma-separated list.", CONFIG_RELOADABLE),
+	    "comma-separated list.", CONFIG_RELOADABLE, CONFIG_COMMON),
 	KEY("pki-dir", PATH, pki_dir, "", 0, 0, "",
 	    "Read this member's certificate from this directory (see regent "
-	    "pki issue). Without one, all members must run on this host, and "
-	    "agents are not authenticated."),
+	    "auth cert issue). Without one, all members must run on this host, and "
+	    "agents are not authenticated.", CONFIG_COMMON),
 	KEY("insecure", BOOL, insecure, "false", 0, 0, "",
 	    "Allow unencrypted HTTP, and agents without certificates, on "
 	    "non-loopback addresses."),
@@ -151,10 +148,8 @@ static const struct config_key controller_keys[] = {
 	    CONFIG_RELOADABLE),
 	KEY("audit-log", PATH, audit_log.to, "", 0, 0, "",
 	    "Export audit records to an http or https collector, to a file (one "
-	    "record per line), or to standard output (-)."),
-	KEY("audit-log-resource", TEXT, audit_log.resource, "/audit", 0, 0, "",
-	    "Append this path to the audit collector's URL."),
-	KEY("audit-log-token", PATH, audit_log.token, "", 0, 0, "",
+	    "record per line), or to standard output (-). A URL without a path gets /audit."),
+	KEY("audit-log-token-file", PATH, audit_log.token, "", 0, 0, "",
 	    "Read the audit collector's bearer token from this file."),
 	KEY("audit-log-pki", PATH, audit_log.pki, "", 0, 0, "",
 	    "Read the audit collector's CA and a client certificate from this "
@@ -164,17 +159,17 @@ static const struct config_key controller_keys[] = {
 	    "ten times as many. Root on the admin socket is exempt. 0 disables "
 	    "the limit.", CONFIG_RELOADABLE),
 	KEY("log-format", TEXT, log_format, "text", 0, 0, "",
-	    "Log to standard error as text (logfmt) or json.", CONFIG_RELOADABLE),
+	    "Log to standard error as text (logfmt) or json.", CONFIG_RELOADABLE, CONFIG_COMMON),
 	KEY("verbose", BOOL, verbose, "false", 0, 0, "", "Log debug messages.",
-	    CONFIG_RELOADABLE),
-	KEY("db-max-size", NUMBER, db_max_mib, "1024", 16, 1 << 20, "MiB",
+	    CONFIG_RELOADABLE, CONFIG_COMMON),
+	KEY("db-max-size", SIZE, db_max_mib, "1GiB", 16, 1 << 20, "",
 	    "Limit the size of the state database. The space is preallocated "
 	    "on disk."),
-	KEY("metrics-retention-size", NUMBER, metrics_retention_mib, "4096", 0,
-	    1 << 20, "MiB",
+	KEY("metrics-retention-size", SIZE, metrics_retention_mib, "4GiB", 0,
+	    1 << 20, "",
 	    "Limit the disk space for the last 7 days of metrics. 0 stores none."),
-	KEY("history-retention-size", NUMBER, history_retention_mib, "1024", 0,
-	    1 << 20, "MiB",
+	KEY("history-retention-size", SIZE, history_retention_mib, "1GiB", 0,
+	    1 << 20, "",
 	    "Limit the disk space for the last 7 days of decisions and their "
 	    "inputs. Reports may use half as much again. 0 stores none."),
 	KEY("snapshot-entries", NUMBER, snapshot_entries, "8192", 128, 1 << 20,
@@ -192,7 +187,7 @@ static const struct config_key controller_keys[] = {
 	    "Evaluate targets at this interval."),
 	KEY("dev", BOOL, dev, "false", 0, 0, "",
 	    "Run a single member, for development. Its state is temporary, unless "
-	    "data-dir is set."),
+	    "data-dir is set.", CONFIG_COMMON),
 	{ 0 },
 };
 
@@ -220,7 +215,7 @@ const struct config_program controller_program = {
 	    "supervisor.\n\nregentd init initializes a member's data "
 	    "directory, which is required before the first start. regentd "
 	    "join initializes it for a member that is added to a running "
-	    "cluster with regent cluster add. regentd rejoin makes a member "
+	    "cluster with regent cluster member add. regentd rejoin makes a member "
 	    "with a damaged or new disk resynchronize from the others; its old data "
 	    "is moved to the subdirectory `before`. If a majority is "
 	    "permanently lost, run regent cluster recover against a "

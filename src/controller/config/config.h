@@ -10,7 +10,7 @@
 #include "opa/decision_log/logger.h"
 
 struct oidc_config {
-	const char *issuer, *audience, *jwks_url, *ca_file;
+	const char *issuer, *audience, *ca_file;
 	const char *username_claim, *groups_claim, *scopes;
 };
 

@@ -146,11 +146,11 @@ revoke_removed_member(struct request *removal, uint64_t id)
 {
 	if (can_revoke(get_handlers(removal))) {
 		request_add_note(removal, "its certificates are revoked; an issuer.pem "
-		    "that it held stays valid until you run regent pki revoke on it");
+		    "that it held stays valid until you run regent auth cert revoke on it");
 		revoke_member(get_handlers(removal), removal->arena, id);
 	} else if (get_handlers(removal)->rt->pki != NULL) {
 		request_add_note(removal, "its certificates stay valid: upgrade all "
-		    "members, then run regent pki revoke --identity member/%" PRIu64, id);
+		    "members, then run regent auth cert revoke --identity member/%" PRIu64, id);
 	}
 }
 

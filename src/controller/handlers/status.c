@@ -439,7 +439,7 @@ check_member_subjects(struct survey *survey)
 			continue;
 		request_fail(survey->request, ERR_REFUSED, "cannot revoke a "
 		    "certificate that member %llu depends on: give the member a new "
-		    "one first, or run regent cluster remove %llu; --force "
+		    "one first, or run regent cluster member remove %llu; --force "
 		    "disconnects it anyway", id, id);
 		return;
 	}

@@ -12,7 +12,7 @@ enum {
 	WRONG_REGION_DELAY_S = 10, /* Agents and objects can be created in either order. */
 };
 
-#define LIST_COMMAND "regent agent list"
+#define LIST_COMMAND "regent cluster agent list"
 
 /* Returns the agent without its status. */
 static struct node
@@ -61,7 +61,8 @@ add_silent(struct health_scan *scan, const struct agent_liveness *agent)
 		"connect to the agent port of controller %" PRIu64 " (%s).", scan->cluster.id,
 		scan->sources->rt->config->agent_address),
 	    .remedy = "Start it, or open the port in the firewall. On its host, regent doctor "
-		"shows the connection error. If it is gone for good, run regent agent delete." });
+		"shows the connection error. If it is gone for good, run "
+		"regent cluster agent delete." });
 }
 
 static void
@@ -160,7 +161,7 @@ check_regions(struct health_scan *scan, const struct map *served)
 			STR_ARG(entry->key)),
 		    .remedy = "Correct `region` in the agent's configuration and certificate, or "
 			"the region in the keys of the targets and circuits.",
-		    .command = "regent region list" });
+		    .command = "regent cluster region list" });
 	}
 }
 

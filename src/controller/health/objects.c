@@ -341,7 +341,7 @@ add_override(struct health_scan *scan, struct value row)
 		    (unsigned long long)target.desired),
 	    .remedy = by_spec ? "To resume, remove paused from the spec." : NULL,
 	    .command = arena_printf(arena, "regent %s %s",
-		forced ? "circuit release" : by_spec ? "target show" : "target resume", key) });
+		forced ? "circuit release" : by_spec ? "target show" : "target release", key) });
 }
 
 /* Agents do not report which targets a source feeds, so this is only a likely cause. */

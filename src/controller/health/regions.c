@@ -85,7 +85,7 @@ check_held_change(struct health_scan *scan, struct value value)
 		arena_printf(arena, "regent bundle activate --region '" STR_FMT
 		    "' --version %llu --approve TEXT", STR_ARG(row.region), version) :
 		arena_printf(arena, "regent data approve " STR_FMT " --region '" STR_FMT
-		    "' --version %llu --reason TEXT", STR_ARG(row.path), STR_ARG(row.region),
+		    "' --version %llu --note TEXT", STR_ARG(row.path), STR_ARG(row.region),
 		    version) });
 }
 

@@ -143,7 +143,7 @@ shut_down(void *data)
 }
 
 /* Shuts down after this member was removed from the cluster. A follower's refusal can
- * arrive before the leader's response to a forwarded `cluster remove`, hence the delay. */
+ * arrive before the leader's response to a forwarded `cluster member remove`, hence the delay. */
 static void
 on_removed(const char *reason, void *data)
 {

@@ -164,11 +164,11 @@ rbac_require_any_role(const struct replica *replica,
 	/* A provider's names can contain shell syntax, so no command quotes them. */
 	if (principal->expires_ns != 0)
 		return err_set(diag, ERR_DENIED, "%s has no role, and %s: an admin "
-		    "can grant one with `regent role grant`", principal->name,
+		    "can grant one with `regent auth role grant`", principal->name,
 		    principal->groups[0] == '\0' ? "the token lists no groups" :
 		    "neither have the token's groups");
 	return err_set(diag, ERR_DENIED, "%s has no role: an admin can grant one "
-	    "with `regent role grant %s viewer --region REGION`", principal->name,
+	    "with `regent auth role grant %s viewer --region REGION`", principal->name,
 	    principal->name);
 }
 

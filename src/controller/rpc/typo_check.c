@@ -215,7 +215,7 @@ check_replicas(struct request *request, struct state_view *view, uint64_t replic
 	    row_target_size(&target) != ROW_SIZE_UNKNOWN)
 		request_add_note(request,
 		    "replicas is only the initial count: the target stays at %" PRIu64
-		    "; use `regent target set` to "
+		    "; use `regent target override --replicas` to "
 		    "change it",
 		    target.desired);
 }

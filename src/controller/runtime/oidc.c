@@ -43,8 +43,7 @@ oidc_url_is_secure(const char *url)
 enum err
 oidc_config_check(const struct oidc_config *oidc, struct diag *diag)
 {
-	if (oidc->issuer[0] == '\0' && oidc->audience[0] == '\0' &&
-	    oidc->jwks_url[0] == '\0' && oidc->ca_file[0] == '\0')
+	if (oidc->issuer[0] == '\0' && oidc->audience[0] == '\0' && oidc->ca_file[0] == '\0')
 		return OK;
 	if (!oidc_url_is_secure(oidc->issuer) || strchr(oidc->issuer, '?') != NULL)
 		return err_set(diag, ERR_INVAL, "oidc-issuer: expected the "
@@ -52,9 +51,6 @@ oidc_config_check(const struct oidc_config *oidc, struct diag *diag)
 	if (oidc->audience[0] == '\0')
 		return err_set(diag, ERR_INVAL, "oidc-audience: missing: set it "
 		    "to Regent's client ID at the provider");
-	if (oidc->jwks_url[0] != '\0' && !oidc_url_is_secure(oidc->jwks_url))
-		return err_set(diag, ERR_INVAL, "oidc-jwks-url: expected an "
-		    "https URL without credentials");
 	if (oidc->ca_file[0] != '\0' && access(oidc->ca_file, R_OK) != 0)
 		return err_set(diag, ERR_INVAL, "oidc-ca-file: cannot read %s",
 		    oidc->ca_file);
@@ -87,13 +83,6 @@ check_reply(const struct http_reply *reply, struct diag *diag)
 	    err_set(diag, ERR_IO, "HTTP status %u", reply->status);
 }
 
-static const char *
-keys_url(const struct oidc *oidc)
-{
-	return oidc->config->jwks_url[0] != '\0' ? oidc->config->jwks_url :
-	    oidc->endpoints.keys;
-}
-
 static void
 refresh_end(struct oidc *oidc, bool failed)
 {
@@ -116,9 +105,9 @@ on_keys(void *data, const struct http_reply *reply)
 		e = err_set(&diag, ERR_INVAL, "the key set has no usable key");
 	if (e != OK)
 		log_warn_ratelimited(&oidc->keys_warning, "cannot load OIDC keys: "
-		    "url=%s error=%s", keys_url(oidc), diag.text);
+		    "url=%s error=%s", oidc->endpoints.keys, diag.text);
 	else if (oidc->keys.n != n_before)
-		log_info("loaded OIDC keys: url=%s total=%zu", keys_url(oidc),
+		log_info("loaded OIDC keys: url=%s total=%zu", oidc->endpoints.keys,
 		    oidc->keys.n);
 	refresh_end(oidc, e != OK);
 }
@@ -164,8 +153,8 @@ on_discovery(void *data, const struct http_reply *reply)
 		log_warn_ratelimited(&oidc->discovery_warning, "cannot discover the "
 		    "OIDC provider: url=%s error=%s", oidc->discovery_url, diag.text);
 	arena_free(arena);
-	if (keys_url(oidc)[0] != '\0')
-		fetch(oidc, keys_url(oidc), on_keys);
+	if (oidc->endpoints.keys[0] != '\0')
+		fetch(oidc, oidc->endpoints.keys, on_keys);
 	else
 		refresh_end(oidc, true);
 }

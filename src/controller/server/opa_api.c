@@ -356,7 +356,7 @@ authorize_read(struct opa_api *api, const struct http_request *request,
 		return true;
 	if (known)
 		opa_serve_error(response, 401, "unauthorized", "%s has no "
-		    "role: grant one with `regent role grant %s viewer`", ret->name,
+		    "role: grant one with `regent auth role grant %s viewer`", ret->name,
 		    ret->name);
 	else
 		opa_serve_error(response, 401, "unauthorized",

@@ -337,7 +337,7 @@ authority_read(const char *folder, const char *cert_name, const char *key_name,
 		diag) != OK ||
 	    !str_starts_with(str_from_c(authority->uri), STR("spiffe://")))
 		return err_at(diag, ERR_INVAL, path, 0, 0, "not a cluster CA: "
-		    "create one with regent pki init");
+		    "create one with regent auth ca init");
 	authority->cluster = authority->uri + strlen("spiffe://");
 	return OK;
 }
@@ -350,35 +350,7 @@ root_read(const char *folder, struct authority *root, struct diag *diag)
 
 	return e != OK || pki_is_domain_name(str_from_c(root->cluster)) ? e :
 	    err_at(diag, ERR_INVAL, folder, 0, 0, "not a cluster CA: create "
-	    "one with regent pki init");
-}
-
-/* Issued certificates refer to their CA by subject and key identifier, which do
- * not change. The serial number does, because it must be unique per issuer. */
-enum err
-pki_authority_resign(const char *folder, bool *ret_changed, struct diag *diag)
-{
-	struct authority root = { 0 };
-	enum err e = root_read(folder, &root, diag);
-	X509 *cert = e == OK ? sk_X509_value(root.certs, 0) : NULL;
-	int at = e == OK ?
-	    X509_get_ext_by_NID(cert, NID_authority_key_identifier, -1) : -1;
-	bool malformed = at >= 0 && X509_get0_authority_key_id(cert) == NULL;
-
-	if (malformed && X509_self_signed(cert, 1) != 1) {
-		e = err_at(diag, ERR_UNSUPPORTED, folder, 0, 0, "this CA is not "
-		    "self-signed: ask its issuer for a new certificate");
-	} else if (malformed) {
-		X509_EXTENSION_free(X509_delete_ext(cert, at));
-		set_serial(cert, clock_wall_ns());
-		MUST(X509_sign(cert, root.key, EVP_sha256()) > 0);
-		e = pki_write_certs(folder, CA_CERT, root.certs, diag);
-	}
-	if (e == OK)
-		*ret_changed = malformed;
-	ERR_clear_error();
-	authority_fini(&root);
-	return e;
+	    "one with regent auth ca init");
 }
 
 /* Refuses to overwrite the certificate of a different identity. */
@@ -482,7 +454,7 @@ pki_issuer_new(const char *authority_folder, const char *region,
 	if (e == OK && X509_get_pathlen(sk_X509_value(root.certs, 0)) == 0)
 		e = err_at(diag, ERR_UNSUPPORTED, authority_folder, 0, 0,
 		    "this CA does not allow intermediate CAs: create a new one "
-		    "with regent pki init");
+		    "with regent auth ca init");
 	if (e == OK) {
 		snprintf(uri, sizeof(uri), "%s/agent%s%s", root.uri,
 		    region == NULL ? "" : "/", region == NULL ? "" : region);
@@ -556,7 +528,7 @@ pki_issue_agent(const struct pki *pki, const char *region, const char *agent,
 			    "covers %s and cannot issue %s", issuer.uri, uri);
 		else if (deny_list_has_cert(pki->deny_list, spec.issuer))
 			e = err_set(diag, ERR_DENIED, "this member's issuer was "
-			    "revoked: replace it with regent pki issuer");
+			    "revoked: replace it with regent auth issuer init");
 	}
 	if (e == OK)
 		e = create_cert(&spec, X509_REQ_get0_pubkey(request), &cert,

@@ -3,7 +3,7 @@
  *
  * Each program has a directory with its certificate, key and trusted CAs. An
  * identity is a SPIFFE ID in the certificate's URI name, so SPIRE, cert-manager
- * or `regent pki` can issue it:
+ * or `regent auth cert` can issue it:
  *
  *   spiffe://CLUSTER/member/2
  *   spiffe://CLUSTER/agent/REGION/ID
@@ -228,11 +228,6 @@ enum err pki_session_error(struct pki_session *session, int ssl_error,
  * there is one. */
 MUST_CHECK enum err pki_authority_new(const char *folder, const char *cluster,
     int64_t valid_ns, struct diag *diag);
-/* Removes an empty authorityKeyIdentifier from the root CA in `folder`, and signs
- * it again with the same key, so that its certificates stay valid. Leaves a
- * well-formed CA, and any further certificates in ca.pem, unchanged. */
-MUST_CHECK enum err pki_authority_resign(const char *folder, bool *ret_changed,
-    struct diag *diag);
 /* Issues or renews a certificate and key for `name` ("member/2", "agent/eu/n1",
  * "operator/ann") in `folder`. `hosts` are DNS names and IP addresses for
  * clients that check them. Returns ERR_EXISTS if `folder` holds another

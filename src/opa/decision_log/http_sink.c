@@ -8,6 +8,7 @@
 enum {
 	RETRY_MS = 1000, /* The first retry delay, which then doubles. */
 	RETRY_MAX_MS = 60000,
+	UPLOAD_BYTES = 32 << 10, /* OPA's default upload_size_limit_bytes. */
 };
 
 /* -- Lifecycle -- */
@@ -28,29 +29,42 @@ http_sink_check(const struct decision_log_config *config, struct diag *diag)
 	return OK;
 }
 
-enum err
-http_sink_open(struct http_sink *sink, const struct decision_log_config *config,
-    struct diag *diag)
+static char *
+upload_url(const struct decision_log_config *config)
 {
-	const char *resource = config->resource;
+	const char *resource = config->resource, *host = strstr(config->to, "://");
 	struct str to = str_from_c(config->to);
-	struct buf url = { 0 }, spool = { 0 };
-	enum err e;
+	struct buf url = { 0 };
 
-	if (resource == NULL || resource[0] == '\0')
-		resource = "/logs";
+	if (resource == NULL || resource[0] == '\0') {
+		const char *path = host == NULL ? NULL : strchr(host + 3, '/');
+
+		if (config->service == NULL && path != NULL && path[1] != '\0')
+			return mem_strdup(config->to);
+		resource = config->audit ? "/audit" : "/logs";
+	}
 	if (str_ends_with(to, STR("/")))
 		to.len--;
 	buf_printf(&url, STR_FMT "%s%s", STR_ARG(to),
 	    resource[0] == '/' ? "" : "/", resource);
 	buf_cstr(&url);
-	sink->url = buf_take(&url);
+	return buf_take(&url);
+}
+
+enum err
+http_sink_open(struct http_sink *sink, const struct decision_log_config *config,
+    struct diag *diag)
+{
+	struct buf spool = { 0 };
+	enum err e;
+
+	sink->url = upload_url(config);
 	sink->token = mem_strdup(config->token == NULL ? "" :
 	    config->token);
 	sink->pki = mem_strdup(config->pki == NULL ? "" : config->pki);
 	sink->service = config->service;
-	sink->packed_max = config->upload_max;
-	sink->text_max = config->upload_max;
+	sink->packed_max = config->upload_max != 0 ? config->upload_max : UPLOAD_BYTES;
+	sink->text_max = sink->packed_max;
 	sink->delay_min_ms = config->delay_min_ms;
 	sink->delay_max_ms = MAX(config->delay_max_ms, config->delay_min_ms);
 	e = http_sink_check(config, diag);

@@ -207,6 +207,19 @@ is_url(const char *to)
 	return strstr(to, "://") != NULL;
 }
 
+struct decision_log_config
+decision_log_daemon_config(const struct decision_log_config *keys, const char *data_dir,
+    struct metrics *metrics)
+{
+	struct decision_log_config config = *keys;
+
+	config.directory = data_dir;
+	config.metrics = metrics;
+	/* A wide range keeps the uploads of a fleet from synchronizing. */
+	config.delay_min_ms = config.delay_max_ms / 5;
+	return config;
+}
+
 enum err
 decision_log_check(const struct decision_log_config *config, struct diag *diag)
 {

@@ -27,10 +27,12 @@ struct decision_log_config { /* Copied, except for `service` and `metrics`. */
 	const char *to;
 	int stream; /* Descriptor for "-"; 0 is standard output. */
 	/* The following fields, except `metrics`, apply only to a collector. */
-	const char *resource; /* URL path; NULL is "/logs". */
+	/* Appended to the URL. If NULL or "", "/logs" or "/audit" is, unless the URL has a
+	 * path and there is no `service`. */
+	const char *resource;
 	const char *directory; /* The spool is its subdirectory `decisions`. */
 	uint64_t spool_mib; /* At least DECISION_LOG_SPOOL_MIN_MIB. */
-	uint64_t upload_max; /* Compressed bytes per batch. */
+	uint64_t upload_max; /* Compressed bytes per batch; 0 is 32 KiB, as in OPA. */
 	/* Range of the random delay between uploads. A full batch does not
 	 * wait. Retries back off from one second to the maximum delay or one
 	 * minute, whichever is longer. */
@@ -46,6 +48,10 @@ struct decision_log_config { /* Copied, except for `service` and `metrics`. */
 
 struct decision_logger;
 
+/* Returns a daemon's configuration: its keys (config_keys.def), and the fields that follow from
+ * them and from the other arguments, which are borrowed. */
+struct decision_log_config decision_log_daemon_config(const struct decision_log_config *keys,
+    const char *data_dir, struct metrics *metrics);
 /* Validates a collector's URL and token file, without opening the spool. */
 MUST_CHECK enum err decision_log_check(const struct decision_log_config *config,
     struct diag *diag);

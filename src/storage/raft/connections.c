@@ -70,7 +70,7 @@ peers_parse_address(const struct pki *pki, uint64_t id, const char *address,
 	if (e == OK && !net_address_is_local(&where) && pki == NULL)
 		e = err_set(diag, ERR_DENIED, "member %" PRIu64 " is at %s, "
 		    "another machine: allowed only with credentials (--pki-dir "
-		    "FOLDER, see regent pki issue)", id, address);
+		    "FOLDER, see regent auth cert issue)", id, address);
 	if (e == OK)
 		*ret_where = where;
 	return e;
@@ -225,7 +225,7 @@ handle_unknown_peer(struct conn *conn, const struct member_hello *hello)
 		    " is not in the cluster, or was removed", hello->from));
 	else
 		IGNORE_RESULT(err_set(&diag, ERR_REFUSED, "member %" PRIu64
-		    " is not in the cluster yet: regent cluster add %" PRIu64
+		    " is not in the cluster yet: regent cluster member add %" PRIu64
 		    " %s adds it",
 		    hello->from, hello->from, hello->address));
 	refuse(conn, NULL, FLAG_REMOVED, diag.text);

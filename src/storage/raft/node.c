@@ -566,7 +566,7 @@ load_identity(const struct cluster_options *options, struct member *member, stru
 	if (member->phase == MEMBER_REMOVED)
 		return err_set(diag, ERR_REFUSED, "member %" PRIu64 " was "
 		    "removed from its cluster. To add it again, run `regentd "
-		    "join` and `regent cluster add`", member->id);
+		    "join` and `regent cluster member add`", member->id);
 	return OK;
 }
 

@@ -115,8 +115,8 @@ stream_ensure(struct apply *a, struct str region)
 		return e;
 	if (n >= STATE_REGIONS_MAX)
 		return err_set(a->diag, ERR_LIMIT, "limit of %d regions "
-		    "reached: see `regent region list` and remove one with "
-		    "`regent region delete`", STATE_REGIONS_MAX);
+		    "reached: see `regent cluster region list` and remove one with "
+		    "`regent cluster region delete`", STATE_REGIONS_MAX);
 	stream = (struct stream){ 0 };
 	e = stream_get(a->txn, region, &stream.revision, a->diag);
 	return e == OK ? stream_write(a->txn, region, &stream, a->diag) : e;

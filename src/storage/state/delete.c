@@ -141,7 +141,7 @@ apply_delete_agent(struct apply *a, const struct state_command *c,
 	    &found, a->diag);
 	if (e == ERR_NOTFOUND)
 		return err_set(a->diag, e, "there is no agent " STR_FMT
-		    ": see `regent agent list`", STR_ARG(args.agent));
+		    ": see `regent cluster agent list`", STR_ARG(args.agent));
 	if (e != OK)
 		return e;
 	row_agent_read(found.row, &agent);
@@ -169,11 +169,11 @@ check_region_empty(struct apply *a, struct str region)
 		{ STORE_CIRCUIT, "circuits", "circuit delete" },
 		{ STORE_VERSION, "bundles", "bundle delete --region" },
 		{ STORE_DATA, "documents", "data delete" },
-		{ STORE_KEY, "keys", "signing-key delete" },
+		{ STORE_KEY, "keys", "auth signing-key delete" },
 		{ STORE_RECEIVER, "notification receivers", "notify delete --region" },
-		{ STORE_STOP, "emergency stops", "target resume` or `regent circuit release" },
+		{ STORE_STOP, "emergency stops", "target release` or `regent circuit release" },
 		{ STORE_SOURCE, "a bundle source",
-		    "bundle source set --stop --region" },
+		    "bundle source delete --region" },
 	};
 	struct store_key prefix = key_from_text(region);
 
@@ -212,7 +212,7 @@ apply_delete_region(struct apply *a, const struct state_command *c,
 		e = stream_delete(a, args.region);
 	if (e == ERR_NOTFOUND)
 		return err_set(a->diag, e, "there is no region " STR_FMT
-		    ": see `regent region list`", STR_ARG(args.region));
+		    ": see `regent cluster region list`", STR_ARG(args.region));
 	if (e == OK)
 		e = data_history_trim(a, args.region, 0);
 	if (e != OK)

@@ -177,7 +177,7 @@ check_revoked(struct restore *r, bool restore_roles)
 	if (!r->descends)
 		add_warning(r, "this cluster did not write the backup, and cannot know "
 		    "which roles and certificates were revoked after it: review "
-		    "regent role list and regent pki revocations");
+		    "regent auth role list and regent auth revocation list");
 	while (e == OK && r->descends && backup_next(&rest, &row))
 		if (row.table == STORE_GRANT || row.table == STORE_KEY)
 			e = check_revoked_row(r, &row, restore_roles);

@@ -104,7 +104,7 @@ add(struct apply *a, const struct args_put_revocation *args, struct value *ret)
 	if (room == 0)
 		return err_set(a->diag, ERR_LIMIT, "cannot revoke " STR_FMT ": the "
 		    "deny list is full (%d entries per region): remove entries for "
-		    "expired certificates with regent pki forget",
+		    "expired certificates with regent auth revocation delete",
 		    STR_ARG(args->key), STATE_REVOCATIONS_MAX);
 	row_revocation_read(row, &old);
 	*ret = ROW_WRITE(a->arena, revocation, .subject = value_string(args->key),
@@ -156,7 +156,7 @@ apply_delete_revocation(struct apply *a, const struct state_command *c,
 	e = row_get(a->txn, STORE_REVOCATION, &key, a->arena, ret, a->diag);
 	if (e == ERR_NOTFOUND)
 		return err_set(a->diag, e, STR_FMT " is not on the deny list: see "
-		    "`regent pki revocations`", STR_ARG(args.key));
+		    "`regent auth revocation list`", STR_ARG(args.key));
 	if (e != OK)
 		return e;
 	a->changed = a->deny_list_changed = true;

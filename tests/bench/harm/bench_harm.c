@@ -4,7 +4,7 @@
  *
  * Runs the services FIRST to FIRST + COUNT - 1 of SEED under Regent, a fixed size and the
  * HPA's algorithm, and prints one line of JSON for each. A service that violates a property
- * is also written to DIRECTORY, as a file for `regent simulate`. With a COUNT of 0, it prints
+ * is also written to DIRECTORY, as a file for `regent policy simulate`. With a COUNT of 0, it prints
  * the minutes and decisions of service FIRST. */
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Runs bench_circuit_harm on all cores, and prints `NAME VALUE` lines. Each dependency whose
-callers Regent harms is listed on standard error, with its scenario for `regent simulate`."""
+callers Regent harms is listed on standard error, with its scenario for `regent policy simulate`."""
 import argparse
 import json
 import statistics

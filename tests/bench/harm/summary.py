@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Runs bench_harm on all cores, and prints `NAME VALUE` lines. Each violation is written as a
-scenario file for `regent simulate`, and listed on standard error."""
+scenario file for `regent policy simulate`, and listed on standard error."""
 import argparse
 import concurrent.futures
 import json

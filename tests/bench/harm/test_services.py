@@ -43,7 +43,7 @@ SMALL = {"workers": 2, "instances": 2, "call_duration": "300ms", "load": 6, "tim
 
 def simulate(folder, scenario):
     (folder / "s.yaml").write_text(json.dumps({"scenarios": {"service": scenario}}))
-    output = subprocess.check_output([f"{BUILD}/regent", "simulate", folder / "s.yaml", "--json"])
+    output = subprocess.check_output([f"{BUILD}/regent", "policy", "simulate", folder / "s.yaml", "--json"])
     return json.loads(output)["policies"][0]
 
 

@@ -16,12 +16,12 @@ struct config {
 	const char *name;
 	struct config_list peers, command;
 	bool insecure;
-	uint64_t timeout_ms;
+	uint64_t timeout_ms, size_mib;
 };
 
 static const struct config_key keys[] = {
 	{ "name", CONFIG_TEXT, offsetof(struct config, name), "nobody", 0, 0,
-	    "", "Name." },
+	    "", "Name.", CONFIG_COMMON },
 	{ "peers", CONFIG_TEXTS, offsetof(struct config, peers), NULL, 0, 0, "",
 	    "Other members." },
 	{ "scale-command", CONFIG_WORDS, offsetof(struct config, command), NULL, 0,
@@ -30,6 +30,7 @@ static const struct config_key keys[] = {
 	    0, "", "Bind anything." },
 	{ "timeout", CONFIG_DURATION, offsetof(struct config, timeout_ms), "100ms",
 	    10, 5000, "ms", "How long to wait." },
+	{ "size", CONFIG_SIZE, offsetof(struct config, size_mib), "1GiB", 16, 4096, "", "Space." },
 	{ 0 },
 };
 static const char *const words[] = { "init", NULL };
@@ -68,10 +69,12 @@ flags_override_defaults(void **state)
 	    (const char *[]){ NULL }), CONFIG_OK);
 	assert_string_equal(config.name, "nobody");
 	assert_int_equal(config.timeout_ms, 100);
+	assert_int_equal(config.size_mib, 1024);
 	assert_null(word);
 	assert_int_equal(LOAD("init", "--name=me", "--peers", "a", "--peers",
 	    "b", "--insecure", "--scale-command", "/bin/x", "-y", "z", "--timeout",
-	    "5000"), CONFIG_OK);
+	    "5s", "--size", "64MiB"), CONFIG_OK);
+	assert_int_equal(config.size_mib, 64);
 	assert_string_equal(word, "init");
 	assert_string_equal(config.name, "me");
 	assert_int_equal(config.peers.n, 2);
@@ -90,7 +93,7 @@ static void
 flags_override_the_file(void **state)
 {
 	static const char text[] = "name: filed # who\npeers: [x, y, z]\n"
-	    "insecure: true\ntimeout: 20\nscale-command: [prog, arg]\n";
+	    "insecure: true\ntimeout: 20ms\nscale-command: [prog, arg]\n";
 	struct arena *arena = arena_new();
 	struct config config;
 	struct diag diag = { 0 };
@@ -119,11 +122,19 @@ invalid_input_names_the_key(void **state)
 		const char *flag, *value, *expected;
 	} cases[] = {
 		{ "--peer", "x", "unknown key peer: did you mean peers?" },
-		{ "--timeout", "9", "9 is not between 10ms and 5000ms" },
-		{ "--timeout", "6s", "6s is not between" },
-		{ "--timeout", "10500us", "the resolution is 1ms" },
-		{ "--timeout", "-1", "not a duration" },
-		{ "--timeout", "12x", "not a duration" },
+		{ "--members", "x", "did you mean peers?" },
+		{ "--chekc", NULL, "did you mean check?" },
+		{ "inti", NULL, "did you mean \"init\"?" },
+		{ "--timeout", "9ms", "is not between 10ms and 5s" },
+		{ "--timeout", "6s", "is not between 10ms and 5s" },
+		{ "--timeout", "10500us", "not a multiple of 1ms" },
+		{ "--timeout", "100", "100 needs a unit, as in 100ms" },
+		{ "--timeout", "-1", "expected a duration" },
+		{ "--timeout", "12x", "expected a duration" },
+		{ "--size", "64", "64 is not a size such as 512MiB" },
+		{ "--size", "GiB", "not a size" },
+		{ "--size", "0", "not between 16MiB and 4096MiB" },
+		{ "--size", "17592186044417TiB", "not between" },
 		{ "--insecure=maybe", NULL, "neither true nor false" },
 		{ "--name", NULL, "--name needs a value" },
 		{ "start", NULL, "start: unexpected argument" },
@@ -157,6 +168,7 @@ example_and_manual_come_from_the_table(void **state)
 	config_example(&program, &out);
 	assert_non_null(strstr(buf_cstr(&out),
 	    "# How long to wait.\n#timeout: 100ms\n"));
+	assert_non_null(strstr(buf_cstr(&out), "#name: nobody\n\n# -- Advanced keys"));
 	buf_clear(&out);
 	config_manual(&program, &out);
 	assert_non_null(strstr(buf_cstr(&out),

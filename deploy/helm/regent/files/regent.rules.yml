@@ -32,7 +32,7 @@ groups:
         labels: {severity: warning, type: certificate_expiring}
         annotations:
           summary: "The certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}."
-          description: "Its connections are refused once it expires. Issue a new certificate into its --pki-dir with regent pki issue."
+          description: "Its connections are refused once it expires. Issue a new certificate into its --pki-dir with regent auth cert issue."
           runbook_url: "file:///usr/share/doc/regent/manual.html#runbooks/certificate_expiring"
       # With one of three members down, the next failure loses the quorum. The
       # alert fires if no controller can reach the member.
@@ -86,7 +86,7 @@ groups:
         labels: {severity: warning, type: actuator_missing}
         annotations:
           summary: "No live agent is allowed to scale {{ $labels.target }}."
-          description: "Decisions are not applied. Run regent agent list. An agent with matching labels and a hook must be running."
+          description: "Decisions are not applied. Run regent cluster agent list. An agent with matching labels and a hook must be running."
           runbook_url: "file:///usr/share/doc/regent/manual.html#runbooks/actuator_missing"
       # Only the leader exports this metric. The range bridges a leader change.
       - alert: RegentRolloutFailed
@@ -124,7 +124,7 @@ groups:
         labels: {severity: info, type: override}
         annotations:
           summary: "Target {{ $labels.target }} has had an override for more than 4 hours."
-          description: "The object does not react to load or failures. If the override is no longer needed, run regent target resume {{ $labels.target }}."
+          description: "The object does not react to load or failures. If the override is no longer needed, run regent target release {{ $labels.target }}."
           runbook_url: "file:///usr/share/doc/regent/manual.html#runbooks/override"
       - alert: RegentTargetFrozen
         expr: regent_target_frozen == 1

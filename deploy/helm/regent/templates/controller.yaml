@@ -16,7 +16,7 @@ resource-agents:
 grpc-address: "{{ .Values.listenAddress }}:7416"
 {{- end }}
 {{- if .Values.externalMetrics.enabled }}
-front-proxy: /secrets/front-proxy/ca.crt
+front-proxy-ca-file: /secrets/front-proxy/ca.crt
 {{- end }}
 {{- with .Values.prometheus.url }}
 prometheus-url: {{ trimSuffix "/" . | quote }}

@@ -1,4 +1,4 @@
-{{- /* The Secrets that `regent pki sync` maintains, as a list of --FLAG=SECRET[=VALUE]. */}}
+{{- /* The Secrets that `regent auth cert sync` maintains, as a list of --FLAG=SECRET[=VALUE]. */}}
 {{- define "regent.pkiSecrets" -}}
 {{- $name := include "regent.name" . }}
 {{- if .Values.controller.enabled }}
@@ -34,7 +34,7 @@ spec:
   volumes:
   - {name: tmp, emptyDir: {medium: Memory}}
 container:
-  command: [regent, pki, sync, {{ .Release.Namespace | quote }}]
+  command: [regent, auth, cert, sync, {{ .Release.Namespace | quote }}]
   args:
   - --cluster={{ .Values.clusterName }}
   - --valid={{ .Values.certificates.validityDays }}d

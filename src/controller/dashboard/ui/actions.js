@@ -24,8 +24,8 @@ const actionButton = (action, subject, value) =>
 /* Renders the CLI command, and buttons if the user has the required role. */
 function renderActions({ circuit, region }, key, size, overridden) {
 	const [names, command] = circuit && overridden ? [['release'], `circuit release ${key}`] :
-		circuit ? [['force'], `circuit force ${key} open --for 1h`] :
-		overridden ? [['resume'], `target resume ${key}`] : [['hold', 'pause'], `target set ${key} ${size + 1} --for 1h`];
+		circuit ? [['force'], `circuit override ${key} open --for 1h`] :
+		overridden ? [['resume'], `target release ${key}`] : [['hold', 'pause'], `target override ${key} --replicas ${size + 1} --for 1h`];
 	return html`${commandButton('regent ' + command)}${canOperate(region, key.split('/')[1]) && names.map(n => actionButton(n, key, size))}`;
 }
 

@@ -17,7 +17,7 @@ ${renderAdvice(p.cause, p.remedy, p.command)}</tr>`)}</tbody>`;
 function viewAgents({ count, with_problems: failing, versions, agents, omitted }) {
 	return html`<section class="head"><h1>${pluralize(count, 'agent')}${failing > 0 && `, ${failing} with problems`}</h1>
 <p>${versions.map(([program, region, n]) => `${region}: ${n} × ${program}`).join('; ')}</p>
-<div class="commands">${commandButton('regent agent list')}</div></section>
+<div class="commands">${commandButton('regent cluster agent list')}</div></section>
 <div class="tools"><input id="agent-filter" type="search" placeholder="Filter by ID, region or version" aria-label="Filter" value="${agentFilter}"></div>
 <table class="table agents"><thead><tr><th>agent<th>region<th>version<th>last report<th>clock skew<th>actuates</thead>${agents.map(renderAgent)}</table>
 <p class="dim small">${omitted > 0 ? `${pluralize(omitted, 'more agent')} not shown. Use the filter.` : count > 0 && !agents.length && 'No matches.'}</p>`;

@@ -54,7 +54,7 @@ function viewRollout(region, rollout) {
 ${approved_by && html`<p>Approved by ${approved_by}: ${rollout.approval}</p>`}${canary.length > 0 && html`<p>Canary objects: ${shorten(canary)}</p>`}
 ${restored.length > 0 && html`<p>Restored ${shorten(restored.map(([key, n]) => `${key} to ${pluralize(n, 'replica')}`))}.</p>`}
 ${rollout.phase !== 'done' && !rollout.aborted && html`<div class="commands">${names.map(name => canOperate(region, '', actions[name].role) ?
-		actionButton(name, region, version) : commandButton(`regent rollout ${name} --region ${region} --version ${version}${name === 'abort' ? '' : ' --reason TEXT'}`))}</div>`}`;
+		actionButton(name, region, version) : commandButton(`regent rollout ${name} --region ${region} --version ${version}${name === 'abort' ? '' : ' --note TEXT'}`))}</div>`}`;
 }
 
 function rolloutTag(rollout, version) {

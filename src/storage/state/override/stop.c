@@ -228,7 +228,7 @@ admit(struct apply *a, const struct state_key *scope)
 		return ensure_stream(a, scope->region);
 	e = store_get(a->txn, STORE_STREAM, &stream, &bytes, a->diag);
 	return e != ERR_NOTFOUND ? e : err_set(a->diag, e, "there is no region " STR_FMT
-	    ": see `regent region list`", STR_ARG(scope->region));
+	    ": see `regent cluster region list`", STR_ARG(scope->region));
 }
 
 enum err

@@ -1,4 +1,4 @@
-/* Tests the row and status line formatting of `regent top`. */
+/* Tests the row and status line formatting of `regent cluster top`. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

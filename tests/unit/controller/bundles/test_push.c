@@ -170,10 +170,10 @@ approved_differences_are_reported(void **state)
 	push_replicas("6", "");
 	assert_false(value_defined(value_get(m.response.result,
 	    value_string_c("dry_run"))));
-	push_replicas("3", ",\"max_change_percent\":40" APPROVED);
-	expect_difference("6", "3");
+	push_replicas("2", APPROVED);
+	expect_difference("6", "2");
 	push_replicas("{\"web\": \"x\", \"pay\": 1}[input.deployment]", APPROVED);
-	expect_difference("3", "desired_replicas has type string; expected a number");
+	expect_difference("2", "desired_replicas has type string; expected a number");
 	assert_int_equal(active(), before + 3);
 }
 

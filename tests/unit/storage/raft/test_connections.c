@@ -635,7 +635,7 @@ joining_member_learns_cluster_id(void **state)
 	sides[1].conf_index = 5;
 	start_with(&sides[1], 0);
 	start(&sides[2]);
-	RUN_UNTIL(strstr(sides[2].notes, "regent cluster add 2 127.0.0.1:") !=
+	RUN_UNTIL(strstr(sides[2].notes, "regent cluster member add 2 127.0.0.1:") !=
 	    NULL);
 	assert_false(sides[2].removed);
 	peers_set(sides[1].peers, &sides[2].address, 1, 9, false);

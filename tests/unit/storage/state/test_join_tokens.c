@@ -67,7 +67,7 @@ token_cannot_claim_agent_of_other_region(void **state)
 	assert_int_equal(use(f, "eu", PROOF, PROOF), OK);
 }
 
-/* The subject has the form that `regent agent token` accepts. */
+/* The subject has the form that `regent cluster agent token` accepts. */
 static void
 audit_log_names_the_agent(void **state)
 {
