@@ -61,6 +61,10 @@ def test_workloads_on_all_pages_are_scaled(rig):
     put_targets(rig, 2, *(f"deployment/app-{i:03}" for i in range(MANY - 80, MANY)))
     for path in rig.paths[-80:]:
         wait_size(rig, path, 2)
+    # Unchanged workloads are watched, not polled.
+    before = responses(rig, 200, ["get"])
+    rig.fleet.wait_ticks("scale", 6)
+    assert responses(rig, 200, ["get"]) - before < 80
 
 
 def test_changes_during_a_restart_are_found_after_410(rig):

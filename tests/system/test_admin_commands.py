@@ -13,7 +13,7 @@ import time
 
 import pytest
 import wire
-from fleet import (FAILED, NOTFOUND, OK, REFUSED, SLOW, USAGE, make_bundle,
+from fleet import (FAILED, NOTFOUND, OK, REFUSED, SLOW, USAGE, http_get, make_bundle,
                    program, run_regent, wait_until, write)
 
 
@@ -471,6 +471,12 @@ def test_status_shows_killed_member_as_critical(make_fleet):
     killed.kill()
     wait_until(lambda: "2/3 members up" in (out := queried.regent("status").out) and
                out.startswith("Critical"), 30, lambda: queried.regent("status"))
+    assert queried.regent("cluster", "status").code != OK
+    third, = (c for c in fleet.controllers.values() if c not in (killed, queried))
+    member_up = {f'regent_member_up{{member="{killed.id}"}} 0',
+                 f'regent_member_up{{member="{third.id}"}} 1'}
+    wait_until(lambda: member_up <= set(http_get(queried.http, "/metrics")[1].splitlines()), 30,
+               "the metrics name the lost member")
 
 
 def test_unique_key_suffix_is_accepted(dev):

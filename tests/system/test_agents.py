@@ -193,6 +193,9 @@ def test_agent_list_shows_region_and_revision(fleet):
                            for row in c.regent_json("cluster", "agent", "list")
                            if row["agent"] == "a6-1"), 30,
                "the agent acknowledges the revision")
+    wait_until(lambda: all("last_seen_ms" in c.regent_json("cluster", "agent", "show", "a6-1")
+                           .get("liveness", {}) for c in fleet.controllers.values()), 30,
+               "every member knows when the agent last reported")
 
 
 # -- Gaps in the feed ---------------------------------------------------------
@@ -594,12 +597,14 @@ def test_agents_trip_before_the_fleet_opens_and_recovers(fleet):
 
 def test_agent_without_cached_state_waits_unhealthy(make_fleet):
     fleet = make_fleet(0)
-    fleet.any().stop()
+    controller = fleet.any()
+    controller.stop()
     agent = fleet.agent("w1-1", "w1")
     health = wait_until(lambda: agent.get("/health"), 30, "the daemon responds")
     assert health["healthy"] is False
     assert agent.circuit("pay") == {}
     assert agent.is_running()
+    agent.wait_log(f'controllers="127.0.0.1:{controller.agent_port} (')
 
 
 def test_agent_rejects_state_of_another_cluster(make_fleet):

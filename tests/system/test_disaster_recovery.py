@@ -2,6 +2,7 @@
 No acknowledged write may be lost, and no member may diverge undetected.
 """
 import contextlib
+import json
 import os
 import re
 import shutil
@@ -310,6 +311,15 @@ def test_member_without_quorum_serves_only_stale_reads(make_fleet):
     assert row["key"] == KEY and 0 < row["stale_ms"] < 60000 * SLOW, row
     wait_until(lambda: "reachable=1 voters=3 quorum=2" in one.log_text(), 30,
                "the log reports the lost quorum")
+
+
+def test_deposed_leader_reports_when_it_last_led(make_fleet):
+    fleet = make_fleet(3)
+    leader = fleet.leader()
+    for c in fleet.followers():
+        c.kill()
+    wait_until(lambda: json.loads(http_get(leader.http, "/health")[1])["leader_contact_ms"] > 0,
+               30, "/health has the time since the last leader")
 
 
 def test_agent_follows_reinitialized_cluster(make_fleet):

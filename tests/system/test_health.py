@@ -73,6 +73,7 @@ def test_faults_are_named_until_they_are_fixed(make_fleet, tmp_path, request):
                text.out.startswith("Critical") and "no capacity" in text.out, 30, c.status)
     assert c.metric('regent_problems{type="actuator_missing",severity="warning"}') > 0
     assert "No agent n9" in c.regent("status", "--json").out
+    assert "n9" in c.regent("explain", "target", "eu/shop/deployment/typo").out
 
     respond("0.14")
     fixed.touch()

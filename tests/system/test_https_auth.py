@@ -187,8 +187,9 @@ def test_client_certificates_map_to_roles(fleet, listeners):
     assert controller.status("/metrics", pki=ann) == 200
     assert controller.status("/metrics",
                              pki=fleet.issue("agent/eu/n1")) == 401
-    status, text, _ = agent.request("/metrics", pki=ann)
-    assert status == 401 and "need a bearer token" in text
+    for path in ("/metrics", "/v1/data", "/v1/policies"):
+        status, text, _ = agent.request(path, pki=ann)
+        assert status == 401 and "need a bearer token" in text, path
 
 
 def test_tokens_map_to_roles_and_are_reloaded(fleet, listeners):

@@ -119,6 +119,12 @@ def test_search_shows_the_best_section_first(query, topic):
     assert re.match(rf"\[[^]]*: regent help {topic}\]", help_text(*query.split()))
 
 
+def test_search_finds_standard_terms():
+    for term in ("rotation", "RBAC", "disaster recovery", "scale to zero", "troubleshooting",
+                 "fail open", "high availability", "retention"):
+        assert re.search(term.replace(" ", "[ -]"), help_text(*term.split()), re.I), term
+
+
 def test_search_shows_only_the_matching_rows_of_a_long_table():
     text = help_text("max_observation_age")
     assert "max_observation_age (duration" in text and "scale_up.tolerance" not in text

@@ -37,6 +37,17 @@ SERVICES = {
     "step that stalls the scrapes": ({"workers": 2, "instances": 2, "call_duration": "200ms",
                                       "load": 8,
                                       **SCRAPED}, {"load": 5.6}, 15),
+    "a third of the CPU in use": ({"instances": 24, "capacity": 25, "load": 200}, {}, 16),
+    "step behind a circuit": ({"instances": 6, "capacity": 25, "load": 100, "timeout": "1s",
+                               "circuit": {}}, {"load": 5}, 40),
+    "slow calls within the SLO": ({"workers": 16, "instances": 8, "call_duration": "8s",
+                                   "load": 6.4, "cpu": 0, "timeout": "2m", "startup": "2m",
+                                   "target": {"min": 1, "max": 100, "slo": {"p99_latency": "35s"}}},
+                                  {}, 14),
+    "SLO that no size meets": ({"workers": 4, "instances": 8, "call_duration": "200ms",
+                                "load": 100, "cpu": 0.15,
+                                "target": {"min": 1, "max": 100, "slo": {"p99_latency": "200ms"}}},
+                               {}, 16),
 }
 SMALL = {"workers": 2, "instances": 2, "call_duration": "300ms", "load": 6, "timeout": "10s", **HIDDEN}
 
@@ -79,7 +90,8 @@ def test_service_is_served_at_a_bounded_cost(name, tmp_path):
                 "from": f"{EVENT_MINUTE + 6}m" if event else 0, "target": target, **keys,
                 "events": [{"from": f"{EVENT_MINUTE}m", **event}]}
     result = simulate(tmp_path, scenario)
-    sizes = [keys["instances"]] + [decision["after"] for decision in result["decisions"]]
+    sizes = [keys["instances"]] + [decision["after"] for decision in result["decisions"]
+                                   if decision["object"] == "target"]
     assert result["good"] >= 0.995 and sizes[-1] <= most, (result["good"], sizes)
 
 

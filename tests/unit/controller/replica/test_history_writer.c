@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "controller/replica/history_writer.h"
 
@@ -169,6 +170,28 @@ open_copies_missing_decisions(void **state)
 	stop();
 	start();
 	assert_string_equal(list_reasons(" "), "r2 r3 r4 ");
+}
+
+/* Compressing a backlog could outlast the shutdown deadline. */
+static void
+close_leaves_pending_blobs_to_the_next_start(void **state)
+{
+	const char *digest = upload(m.f, 'a', 1000);
+	const char *path = arena_printf(m.f->arena, "%s/history/named/%s", dir, digest);
+
+	UNUSED(state);
+	push(m.f, "eu", 'a', true);
+	start();
+	does(m.f, STATE_DECIDE, json(m.f, "{\"rows\":[{\"kind\":\"target\",\"key\":\"" WEB "\","
+	    "\"revision\":%llu,\"activation\":%llu,\"version\":1,\"tick\":10,\"desired\":2}]}",
+	    (unsigned long long)number_of(m.f, STATE_TABLE_TARGET, WEB, "revision"),
+	    (unsigned long long)number_of(m.f, STATE_TABLE_ACTIVE, "eu", "activation")));
+	history_writer_add(m.replica.history, m.f->results);
+	history_writer_flush(m.replica.history);
+	stop();
+	assert_int_not_equal(access(path, F_OK), 0);
+	start();
+	assert_int_equal(access(path, F_OK), 0);
 }
 
 static void
@@ -345,6 +368,7 @@ main(void)
 		T(applied_decisions_are_listed),
 		T(decision_is_stored_with_its_inputs),
 		T(open_copies_missing_decisions),
+		T(close_leaves_pending_blobs_to_the_next_start),
 		T(gap_produces_a_note),
 		T(checkpoints_are_stored_in_order),
 		T(unreferenced_blob_is_not_served),

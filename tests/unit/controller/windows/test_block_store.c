@@ -7,6 +7,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/limit_events.h"
 #include "controller/windows/block_store.h"
 
 #define WEB "eu/shop/circuit/web"
@@ -257,9 +258,11 @@ minute_blocks_outlive_ten_second_blocks(void **state)
 	    1800, 3600);
 	assert_true(w->blocks->lost_until_s[0] > wall_s);
 	assert_int_equal(w->blocks->lost_until_s[1], 0);
+	assert_true(limit_was_reached(LIMIT_ID_FINE_METRICS));
 	w->blocks->max_bytes /= 4;
 	run_for(w, 20);
 	assert_true(w->blocks->lost_until_s[1] > wall_s);
+	assert_true(limit_was_reached(LIMIT_ID_METRICS));
 }
 
 static void

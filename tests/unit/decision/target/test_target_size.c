@@ -109,6 +109,19 @@ late_observation_is_adopted(void **state)
 }
 
 static void
+adoption_does_not_wake_an_idle_workload(void **state)
+{
+	struct fixture w;
+
+	UNUSED(state);
+	fixture_init(&w, NULL, NULL, ROW("1", "\"min\": 0, " ZERO, ""));
+	observe(&w, 0, 0, 0);
+	for (int i = 0; i < 10; i++)
+		assert_int_equal(run(&w, 1, -1), 0);
+	fixture_fini(&w);
+}
+
+static void
 takeover_restarts_stabilization_at_the_live_size(void **state)
 {
 	struct fixture w;
@@ -371,6 +384,7 @@ main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(hpa_is_not_emulated_for_an_slo_or_another_policy),
 		cmocka_unit_test(late_observation_is_adopted),
+		cmocka_unit_test(adoption_does_not_wake_an_idle_workload),
 		cmocka_unit_test(takeover_restarts_stabilization_at_the_live_size),
 		cmocka_unit_test(leaving_observe_mode_adopts_the_size),
 		cmocka_unit_test(tolerance_of_a_following_hpa_is_not_stuck),

@@ -1,6 +1,9 @@
 /* Tests of the statsd parser and collector. */
 #include "fixture.h"
 
+#include <stdio.h>
+#include <time.h>
+
 #include "base/limit_events.h"
 #include "metrics/collect/statsd.h"
 
@@ -260,6 +263,38 @@ lines_values_tags_and_gauges_are_limited(void **state)
 	fixture_free(f);
 }
 
+/* Returns the least CPU time of several rounds of gauges that cycle through `n_tags` tags. */
+static clock_t
+gauge_cpu_time(struct fixture *f, int n_tags)
+{
+	clock_t least = 0;
+
+	for (int round = 0; round < 5; round++) {
+		clock_t start = clock(), took;
+		char line[32];
+
+		for (int i = 0; i < 10 * STATSD_GAUGES_MAX; i++) {
+			snprintf(line, sizeof(line), "a.n:1|g|#i:%d", i % n_tags);
+			send_packet(f, line);
+		}
+		took = clock() - start;
+		least = round == 0 ? took : MIN(least, took);
+	}
+	return least;
+}
+
+static void
+new_tags_cost_about_as_much_as_known_ones(void **state)
+{
+	struct fixture *f = fixture_new();
+	clock_t known = gauge_cpu_time(f, STATSD_GAUGES_MAX);
+
+	UNUSED(state);
+	/* Each of these gauges evicts another. The factor leaves room for sanitizers' allocators. */
+	assert_in_range(gauge_cpu_time(f, 2 * STATSD_GAUGES_MAX), 0, 4 * known);
+	fixture_free(f);
+}
+
 static void
 custom_gauge_is_named_by_its_rule(void **state)
 {
@@ -318,6 +353,7 @@ main(void)
 		cmocka_unit_test(nul_byte_does_not_end_the_packet),
 		cmocka_unit_test(gauges_whose_tags_hold_a_nul_are_bad),
 		cmocka_unit_test(lines_values_tags_and_gauges_are_limited),
+		cmocka_unit_test(new_tags_cost_about_as_much_as_known_ones),
 		cmocka_unit_test(unknown_targets_are_counted),
 	};
 

@@ -262,6 +262,26 @@ multi_key_index_runs_few_rules(void **state)
 	arena_free(arena);
 }
 
+static void
+glob_index_runs_few_rules(void **state)
+{
+	struct arena *arena = arena_new();
+	struct generator w = { 0 };
+	struct rego_eval eval = { .limits = { .fuel = 100 } };
+	struct rego_query *query;
+
+	UNUSED(state);
+	buf_add_c(&w.text, "package p\n");
+	for (int i = 0; i < 500; i++)
+		buf_printf(&w.text, "q := %d if glob.match(\"/t%d/*/x\", [\"/\"], input.a)\n", i, i);
+	query = prepare(&w, arena);
+	eval.input = draw_value(&w, "{\"a\": \"/t499/y/x\"}", arena);
+	assert_string_equal(evaluate(arena, query, &eval), "499");
+	rego_query_free(query);
+	buf_fini(&w.text);
+	arena_free(arena);
+}
+
 int
 main(void)
 {
@@ -269,6 +289,7 @@ main(void)
 		cmocka_unit_test(indexed_rules_match_ir_interpreter),
 		cmocka_unit_test(multi_key_index_keeps_all_matching_rules),
 		cmocka_unit_test(multi_key_index_runs_few_rules),
+		cmocka_unit_test(glob_index_runs_few_rules),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
