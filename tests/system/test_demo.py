@@ -90,6 +90,8 @@ def test_narration_matches_the_cluster_which_stays_until_ctrl_c(start_demo):
     demo = start_demo("--controllers=3", f"--port={port}")
     url = demo.expect(rf"http://127.0.0.1:{port}/")[0]
     scaled = demo.expect(r"checkout +scaled (\d+ -> \d+): (.*)")
+    # The forecast or, before its first reading, the SLO explains the size.
+    assert re.search("provisioning for|sized by latency", scaled[2]), demo.output
     for pattern in ("replicas keep up", "payments +is repaired", r"circuit \S+ -> closed",
                     "FAILED", "version 1 stays active", "is the new leader", "replicas keep up",
                     "back in the cluster", "Ctrl-C"):

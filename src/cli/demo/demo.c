@@ -15,23 +15,24 @@ enum {
 	POLL_MS = 500,
 	DECISIONS_MAX = 32, /* read per poll */
 	BASE_RATE = 8, PEAK_RATE = 28, /* requests per second */
-	PLANNED_RATE = 6, /* per replica; leaves headroom below SHOP_REPLICA_RATE */
-	WINDOW_S = 10,
+	SLO_MS = 500, /* as `regent init` proposes for a p99 of 125 to 250 ms */
+	STEP_S = 10, /* of the wall clock; the forecaster reads the metrics once per step */
+	PROGRESS_S = 12, /* between two reports on a running rollout */
 	OUTAGE_S = 8, /* after the circuit opens; long enough to show on the dashboard */
 	LOAD_MINUTES = 60, /* after the last step */
 	LINE_COLUMNS = 100,
 };
 
+/* The target has only bounds and an SLO, like those that `regent init` proposes. */
 #define OBJECTS_FORMAT \
 	"targets:\n" \
 	"  " DEMO_REGION "/shop/deployment/checkout:\n" \
 	"    min: 1\n" \
 	"    max: %d\n" \
 	"    replicas: %d\n" \
-	"    metrics: [{name: request_rate, per_replica: %d}]\n" \
+	"    slo: {p99_latency: %dms}\n" \
 	"    actuator: {agent: " DEMO_AGENT "}\n" \
 	"    depends_on: [" DEMO_REGION "/shop/circuit/payments]\n" \
-	"    settings: {window: %ds}\n" \
 	"circuits:\n" \
 	"  " DEMO_REGION "/shop/circuit/payments: {service: payments}\n"
 #define BAD_RULE "desired_replicas := ceil(input.metrics.request_rate / 360)"
@@ -63,6 +64,7 @@ struct demo {
 	struct shop *shop;
 	struct shop_stats stats; /* at the latest poll */
 	int64_t started_ns;
+	int64_t progress_due_ns; /* of the next report on the rollout */
 	unsigned rate; /* the current load */
 	unsigned leader; /* member ID */
 	uint64_t revision; /* of the latest decision that was read */
@@ -261,13 +263,6 @@ agent_is_registered(struct demo *demo, struct diag *cause)
 }
 
 static enum err
-checkout_is_warm(struct demo *demo, struct diag *cause)
-{
-	return demo->stats.served >= BASE_RATE * WINDOW_S / 2 ? OK : err_set(cause, ERR_BUSY,
-	    "checkout has served only %u requests", demo->stats.served);
-}
-
-static enum err
 checkout_keeps_up(struct demo *demo, struct diag *cause)
 {
 	const struct shop_stats *stats = &demo->stats;
@@ -305,7 +300,7 @@ policy_is_pushed(struct demo *demo, struct diag *cause)
 	    demo_daemons_socket(&demo->daemons), NULL }, cause);
 }
 
-/* Prints the verdict once the rollout has failed. */
+/* Prints the progress of the rollout, and the verdict once it has failed. */
 static enum err
 rollout_has_failed(struct demo *demo, struct diag *cause)
 {
@@ -326,6 +321,10 @@ rollout_has_failed(struct demo *demo, struct diag *cause)
 		    " stays active, and checkout has %u replicas", view.row.version, view.active,
 		    demo->stats.replicas);
 	} else {
+		if (clock_mono_ns() >= demo->progress_due_ns) {
+			print_event(demo, "rollout", "%s", buf_cstr(&step));
+			demo->progress_due_ns = clock_mono_ns() + PROGRESS_S * NS_PER_S;
+		}
 		e = err_set(cause, ERR_BUSY, "the rollout was not stopped: %s", buf_cstr(&step));
 	}
 	buf_fini(&step);
@@ -360,7 +359,7 @@ start(struct demo *demo, struct diag *diag)
 {
 	struct demo_daemons *daemons = &demo->daemons;
 	const char *objects = arena_printf(demo->scratch, OBJECTS_FORMAT, SHOP_REPLICAS_MAX,
-	    SHOP_REPLICAS_INITIAL, PLANNED_RATE, WINDOW_S);
+	    SHOP_REPLICAS_INITIAL, SLO_MS);
 
 	if (file_write("objects.yaml", objects, strlen(objects), diag) != OK ||
 	    demo_daemons_start(daemons, (unsigned)demo->options->port, diag) != OK ||
@@ -370,19 +369,25 @@ start(struct demo *demo, struct diag *diag)
 	    wait_for(demo, agent_is_registered, diag) != OK)
 		return diag->code;
 	print_text("Started %u controller%s, an agent, and the service checkout, which calls "
-	    "payments.\nCheckout has %d replicas. Each can serve %d requests/s, and Regent plans "
-	    "for %d.\nIts metric window is shortened to %d s. All other timing is the default.\n"
+	    "payments.\nCheckout has %d replicas. Each can serve %d requests/s, but Regent is not "
+	    "told that.\nAs `regent init` proposes, it gets only bounds and an SLO: a p99 "
+	    "latency of %d ms.\n"
 	    "Dashboard: http://127.0.0.1:%u/\n", daemons->n_controllers,
 	    daemons->n_controllers == 1 ? "" : "s", SHOP_REPLICAS_INITIAL, SHOP_REPLICA_RATE,
-	    PLANNED_RATE, WINDOW_S, daemons->controllers[0].http_port);
+	    SLO_MS, daemons->controllers[0].http_port);
 	return OK;
 }
 
 static enum err
 step_scale_out(struct demo *demo, struct diag *diag)
 {
+	const int64_t step_ns = STEP_S * NS_PER_S;
+
 	set_load(demo, BASE_RATE);
-	if (wait_for(demo, checkout_is_warm, diag) != OK)
+	/* The forecaster needs half a step of calls, and ignores its first step. A rise at the
+	 * start of the second gets the earliest decision, and nearly the same one in every run. */
+	if (watch_for(demo, step_ns / 2, diag) != OK ||
+	    watch_for(demo, step_ns - clock_wall_ns() % step_ns, diag) != OK)
 		return diag->code;
 	return raise_load(demo, PEAK_RATE, diag);
 }
@@ -412,6 +417,7 @@ step_bad_policy(struct demo *demo, struct diag *diag)
 		return diag->code;
 	print_event(demo, "rollout", "starts for a policy that takes the request rate to be per "
 	    "minute:\n" BAD_RULE);
+	demo->progress_due_ns = clock_mono_ns() + PROGRESS_S * NS_PER_S;
 	return wait_for(demo, rollout_has_failed, diag);
 }
 
@@ -428,8 +434,9 @@ step_failover(struct demo *demo, struct diag *diag)
 	if (wait_for(demo, cluster_is_formed, diag) != OK)
 		return diag->code;
 	print_event(demo, "cluster", "controller %u is the new leader", demo->leader);
-	/* Exceed the capacity, so that the new leader has to decide. */
-	rate = MIN(demo->stats.replicas, SHOP_REPLICAS_MAX - 1u) * SHOP_REPLICA_RATE + 1;
+	/* Exceed the capacity by a quarter, so that the SLO is missed at the next decision. */
+	rate = MIN(demo->stats.replicas * SHOP_REPLICA_RATE * 5 / 4,
+	    (SHOP_REPLICAS_MAX - 1u) * SHOP_REPLICA_RATE);
 	if (raise_load(demo, rate, diag) != OK ||
 	    demo_daemon_start(&demo->daemons.controllers[killed - 1], diag) != OK ||
 	    wait_for(demo, cluster_is_formed, diag) != OK)

@@ -245,8 +245,6 @@ shop_serve_hook(const char *program)
 static void
 record_request(struct shop *shop, bool ok, uint64_t started_ms)
 {
-	shop->stats.served += ok;
-	shop->stats.failed += !ok;
 	if (ok)
 		shop->stats.latency_ms = (unsigned)(uv_now(&shop->loop) - started_ms);
 	add_outcome(shop, "\"target\":\"checkout\"", ok, started_ms);

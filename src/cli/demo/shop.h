@@ -24,7 +24,6 @@ struct shop_stats {
 	unsigned replicas;
 	unsigned queued; /* requests that wait for a replica */
 	unsigned latency_ms; /* of the latest successful request */
-	unsigned served, failed; /* requests since the start, as the load generator saw them */
 	unsigned payments_failed, payments_rejected; /* calls since the start */
 	struct diag error; /* why the latest report to the agent failed; empty if it did not */
 };
