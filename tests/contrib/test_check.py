@@ -1,4 +1,4 @@
-"""Tests how contrib/check counts passes, failures, skips and flaky tests.
+"""Tests how contrib/check counts passes, failures, skips and flaky tests, and what it installs.
 
 Each test runs the real script over a toy automake project of shell scripts.
 """
@@ -8,7 +8,6 @@ import platform
 import shutil
 import signal
 import subprocess
-import time
 
 import pytest
 
@@ -44,6 +43,7 @@ def _toy(tmp_path_factory):
     (top / "configure.ac").write_text(CONFIGURE_AC)
     (top / "Makefile.am").write_text(MAKEFILE_AM)
     subprocess.run(["autoreconf", "-fi"], cwd=top, check=True)
+    (top / "contrib/lib/check/quick-tests").write_text("run *\nomit *slow*\n")
     for stub in ("contrib/setup", "contrib/peers", "bin/autoreconf"):
         write_script(top / stub, "")
     return top
@@ -82,10 +82,10 @@ def test_counts_of_all_runners_are_added_and_skips_have_reasons(toy):
         "runner": "echo 'folder 7 passed 0 failed'\n"
                   "echo '1000 passed, 0 failed, 1 skipped'"})
     assert (status, last) == (0, "1111 passed, 0 failed, 8 skipped")
-    for line in ("test automake (1): no printer", "test cmocka (1): no lease",
-                 "test pytest (2): no zsh: install it",
-                 "test runner (1): no reason given",
-                 "rego conformance (1): OPA's test cases are missing"):
+    for line in ("quick automake (1): no printer", "quick cmocka (1): no lease",
+                 "quick pytest (2): no zsh: install it",
+                 "quick runner (1): no reason given",
+                 "quick conformance (1): OPA's test cases are missing"):
         assert f"SKIPPED {line}" in output
 
 
@@ -128,10 +128,23 @@ def test_only_ci_runs_the_additional_tests(toy):
         assert last == f"{count} passed, 0 failed, 0 skipped"
 
 
+def test_default_run_leaves_the_tests_that_are_not_quick_to_ci(toy):
+    scripts = {"plain": "exit 0", "tests/system/slow": "exit 0"}
+    _, last, output = check(toy, scripts)
+    assert last.startswith("1 passed, 0 failed") and "1 in tests/system" in output
+    assert check(toy, scripts, "--ci", "test")[1] == "2 passed, 0 failed, 0 skipped"
+
+
+def test_each_line_of_the_quick_tests_matches_a_file():
+    lines = (TOP / "contrib/lib/check/quick-tests").read_text().splitlines()
+    assert [line for line in lines if line.startswith(("run ", "omit "))
+            and not any(TOP.glob(line.split()[1]))] == []
+
+
 def test_failed_build_fails_the_stages_that_need_it(toy):
     status, last, output = check(toy, {"plain": "exit 0"}, TOY_BUILD_FAILS="yes")
-    assert (status, last) == (1, "0 passed, 3 failed, 0 skipped")
-    assert "FAILED test stage: not run: build failed" in output
+    assert (status, last) == (1, "0 passed, 2 failed, 0 skipped")
+    assert "FAILED quick stage: not run: build-quick failed" in output
 
 
 def test_missing_runner_is_a_failure(toy):
@@ -145,10 +158,9 @@ def test_test_without_a_result_is_a_failure(toy):
     assert "FAILED test kills_driver: did not run to its end" in output
 
 
-def test_interrupted_run_is_a_failure(toy):
-    process = start(toy, {"hangs": "touch $0.ran; sleep 600"}, "test")
-    while not (toy / "hangs.test.ran").exists() and process.poll() is None:
-        time.sleep(0.05)
+def test_long_run_shows_progress_and_fails_if_interrupted(toy):
+    process = start(toy, {"plain": "exit 0", "hangs": "sleep 600"}, "test")
+    assert any("gcc/check: 1 of 2 done" in line for line in process.stdout)
     process.send_signal(signal.SIGTERM)
     status, last, _ = finish(process)
     assert (status, last) == (1, "0 passed, 1 failed, 0 skipped")
@@ -170,6 +182,61 @@ def test_coverage_is_reported_per_subsystem(toy, tmp_path):
     assert ["used", "1", "1", "100.0%"] in rows
     assert ["unused", "0", "1", "0.0%"] in rows
     assert ["total", "1", "2", "50.0%"] in rows
+
+
+def test_check_continues_the_build_of_the_demo(toy, tmp_path):
+    shutil.copytree(toy / "contrib", tmp_path / "contrib")
+    shutil.copy(TOP / "contrib/demo", tmp_path / "contrib")
+    (tmp_path / "configure.ac").write_text(CONFIGURE_AC.replace(
+        "[foreign])", "[foreign subdir-objects])\nAC_PROG_CC"))
+    (tmp_path / "Makefile.am").write_text(
+        "bin_PROGRAMS = regent\nregent_SOURCES = src/main.c\nTESTS = regent\n"
+        "regentd regent-agent:\n")
+    (tmp_path / "src").mkdir()
+    (tmp_path / "src/main.c").write_text("int main(void) { return 0; }")
+    subprocess.run([tmp_path / "contrib/demo", "--exit"], check=True,
+                   env={"PATH": os.environ["PATH"]})
+    compiled = tmp_path / "build/quick/src/main.o"
+    modified = compiled.stat().st_mtime_ns
+    assert check(tmp_path, {})[1].startswith("1 passed, 0 failed")
+    assert compiled.stat().st_mtime_ns == modified
+
+
+def run_setup(folder, *arguments, release="13.1", apt_status=0):
+    """Runs contrib/setup where no package is installed. Its commands as root are only printed."""
+    write_script(folder / "cat", f"echo {release}")
+    write_script(folder / "id", "echo 1000")
+    write_script(folder / "dpkg-query", "exit 1")
+    write_script(folder / "systemctl", 'test "$2" = haproxy.service')
+    write_script(folder / "sudo", 'echo "sudo $*" >&2\ncase $* in\n'
+                 f"tee*) sed -n '' ;;\n*install*) exit {apt_status} ;;\nesac")
+    return subprocess.run([TOP / "contrib/setup", *arguments], capture_output=True, text=True,
+                          env={"PATH": f"{folder}:{os.environ['PATH']}"}, check=False)
+
+
+@pytest.mark.parametrize("options, expected", [
+    (["--disable-daemons"], "jq gcc"), (["--build"], "jq gcc libraft-dev"),
+    ([], "jq gcc libraft-dev python3"), (["--ci"], "jq gcc libraft-dev python3 prometheus")])
+def test_setup_installs_only_what_its_caller_needs(tmp_path, options, expected):
+    done = run_setup(tmp_path, *options, "jq")
+    assert done.returncode == 0
+    assert set(done.stderr.split()) & {"jq", "gcc", "libraft-dev", "python3", "prometheus"} == \
+        set(expected.split())
+
+
+@pytest.mark.parametrize("apt_status", [0, 100])
+def test_setup_disables_only_the_services_that_it_has_added(tmp_path, apt_status):
+    done = run_setup(tmp_path, "nginx", "haproxy", apt_status=apt_status)
+    before, _, after = done.stderr.rpartition(" install ")
+    disabled, = [line for line in after.splitlines() if " disable" in line]
+    assert done.returncode == apt_status and "nginx" in disabled
+    assert ("tee /usr/sbin/policy-rc.d" in before) == ("rm -f /usr/sbin/policy-rc.d" in after)
+
+
+@pytest.mark.parametrize("release", ["", "11.9", "trixie/sid"])
+def test_setup_names_the_alternatives_on_another_system(tmp_path, release):
+    done = run_setup(tmp_path, "--build", release=release)
+    assert done.returncode == 1 and "docker build" in done.stderr and "sudo" not in done.stderr
 
 
 def fresh(toy, *arguments):

@@ -41,7 +41,7 @@ def run_script(script, folder):
     ports = {}
     script = re.sub(r"\b74[12]\d\b", lambda match: ports.setdefault(
         match[0], str(free_port())), PRELUDE + script)
-    script = script.replace("/tmp/", f"{folder}/").replace("$PWD/build/demo:", "")
+    script = script.replace("/tmp/", f"{folder}/").replace("$PWD/build/quick:", "")
     result = subprocess.run(["timeout", "--foreground", str(120 * SLOW), "bash", "-c", script],
                             cwd=SOURCE, env={**os.environ, "PATH": f"{BUILD}:{os.environ['PATH']}"},
                             stdin=subprocess.DEVNULL, capture_output=True, text=True)

@@ -16,6 +16,9 @@ from results import SkipList, failure, read_log
 CAUSE = re.compile(stages.CRASH.pattern + r"|^E  |^(FAIL|FAILED|ERROR) "
                    r"|^\[ +(ERROR|LINE) |error:|undefined")
 
+# Often enough for a terminal; a log of an hour gets 240 such lines.
+PROGRESS_INTERVAL_S = 15
+
 
 class Run:
     """One run of a list of stages, in a foreground and a background lane."""
@@ -72,7 +75,18 @@ class Run:
             if stage.background:
                 self.run_stage(stage)
 
+    def print_progress(self, stop):
+        start = time.monotonic()
+        while not stop.wait(PROGRESS_INTERVAL_S):
+            minutes, seconds = divmod(int(time.monotonic() - start), 60)
+            commands = [stages.progress(*item) for item in stages.running.copy().items()]
+            # A single write keeps the line apart from those of other threads.
+            print(f"   {minutes:02}:{seconds:02}  {'; '.join(commands)}\n", end="")
+
     def run(self):
+        stop = threading.Event()
+        progress = threading.Thread(target=self.print_progress, args=[stop], daemon=True)
+        progress.start()
         background = threading.Thread(target=self.run_background_lane, daemon=True)
         background.start()
         try:
@@ -87,12 +101,15 @@ class Run:
             stages.terminate_descendants(os.getpid())
             for name in unfinished:
                 self.results[name].append(failure("stage", "interrupted"))
+        stop.set()
+        progress.join()
 
     def print_summary(self):
         """Prints every skip and failure, then the totals. Returns the exit status."""
         rows = [(stage, result) for stage, results in self.results.items()
                 for result in results]
-        print("\n== size\n" + size.report(stages.TOP, f"{stages.BUILD}/gcc"))
+        build = "quick" if "build-quick" in self.results else "gcc"
+        print("\n== size\n" + size.report(stages.TOP, f"{stages.BUILD}/{build}"))
         print("\n== summary")
         for stage, seconds in list(self.seconds.items()):
             print(f"{seconds:6.0f} s  {stage}")

@@ -2,9 +2,11 @@
 
 A stage is a generator of Result objects. Its docstring appears in --list.
 """
+import collections
 import concurrent.futures
 import contextlib
 import dataclasses
+import fnmatch
 import glob
 import os
 import re
@@ -51,6 +53,9 @@ QEMU_SKIPS = {
 # Set when the run is interrupted. No command starts after that.
 interrupted = threading.Event()
 
+# The commands that are running, by the path of their log.
+running = {}
+
 
 @dataclasses.dataclass
 class Options:
@@ -87,6 +92,7 @@ def run(command, log, cwd=TOP, env=None):
         except OSError as error:
             print(error, file=output)
             return 127
+    running[log] = command
     try:
         return process.wait(COMMAND_TIMEOUT_S)
     except subprocess.TimeoutExpired:
@@ -94,6 +100,21 @@ def run(command, log, cwd=TOP, env=None):
         process.kill()
         process.wait()
         return 124
+    finally:
+        del running[log]
+
+
+def progress(log, command):
+    """Describes how far a running command is, from what automake has printed."""
+    name, text = os.path.relpath(log, BUILD).removesuffix(".log"), read_log(log)
+    tests = [test for word in command if word.startswith("TESTS=")
+             for test in word.removeprefix("TESTS=").split()]
+    if tests:
+        verdicts = re.findall(r"^(PASS|SKIP|FAIL|ERROR): ", text, re.M)
+        failed = verdicts.count("FAIL") + verdicts.count("ERROR")
+        return f"{name}: {len(verdicts)} of {len(tests)} done" + f", {failed} failed" * bool(failed)
+    built = len(re.findall(r"^  (CC|CCLD|GEN) ", text, re.M))
+    return name + f": {built} files built" * bool(built)
 
 
 def make_variable(build, name, *assignments):
@@ -188,28 +209,38 @@ def can_start_threads(program):
     return nm.returncode != 0 or bool(THREAD_SYMBOLS.search(nm.stdout))
 
 
-def read_test_list(name):
-    """Returns {test: whether to run it} from the lines `run PATH` and `omit PATH`."""
+def is_listed(name, test, default=False):
+    """Applies the last of the lines `run GLOB` and `omit GLOB` that matches the test."""
     with open(f"{HERE}/{name}", encoding="utf-8") as file:
-        return {line.split()[1].removesuffix(".c"): line.startswith("run ")
-                for line in file if line.startswith(("run ", "omit "))}
+        for line in file:
+            if line.startswith(("run ", "omit ")) and \
+                    fnmatch.fnmatch(test, line.split()[1].removesuffix(".c")):
+                default = line.startswith("run ")
+    return default
 
 
 def tsan_selection(options):
     """Returns (tests to run under TSan, make assignment that builds only them)."""
-    listed = read_test_list("tsan-tests")
     programs = make_variable("gcc", "check_PROGRAMS")
     tests = []
     for test in make_variable("gcc", "TESTS"):
         if test.startswith("tests/system/"):
-            tests += [test] * (options.long or listed.get(test, False))
+            tests += [test] * (options.long or is_listed("tsan-tests", test))
         elif test.startswith("tests/unit/") and test in programs and \
                 can_start_threads(test):
-            tests += [test] * (options.long or listed.get(test, True))
+            tests += [test] * (options.long or is_listed("tsan-tests", test, True))
     # The system tests start the examples and their own helper programs.
     needed = [program for program in programs if program in tests or
               program.startswith(("contrib/", "tests/system/"))]
     return tests, "check_PROGRAMS=" + " ".join(needed)
+
+
+def quick_selection():
+    """Returns (tests of the default run, make assignments that build only what they need)."""
+    tests = [test for test in make_variable("quick", "TESTS") if is_listed("quick-tests", test)]
+    needed = [program for program in make_variable("quick", "check_PROGRAMS")
+              if program in tests or program.startswith("contrib/")]
+    return tests, ["check_PROGRAMS=" + " ".join(needed), "check_LTLIBRARIES="]
 
 
 def peers(options):
@@ -229,15 +260,38 @@ def autoreconf(_options):
         yield failure("autoreconf", f"exit status {status}", log)
 
 
+def build_quick(_options):
+    """Build the programs without optimization, as contrib/demo does."""
+    yield from configure_and_make("quick", ["CFLAGS=-O0"], ["all"])
+
+
+def quick(_options):
+    """Build and run the quick unit, system and lint tests, and OPA's cases."""
+    tests, assignments = quick_selection()
+    log = f"{BUILD}/quick/make-tests.log"
+    if status := run(["make", f"-j{CPUS}", "check", "TESTS=", *assignments], log,
+                     f"{BUILD}/quick"):
+        yield failure("make", f"exit status {status}", log)
+        return
+    # Unoptimized programs need longer timeouts.
+    yield from run_tests("quick", tests, 3 * CPUS, assignments, {"SYSTEM_TEST_SLOW": "2"})
+    yield from run_rego_cases("quick")
+    left = collections.Counter("/".join(test.split("/")[:-1][:2]) or "."
+                               for test in make_variable("quick", "TESTS") +
+                               make_variable("quick", "ci_tests") if test not in tests)
+    print(f"Left to contrib/check --ci: sanitizers, fuzzing, and {left.total()} test files: " +
+          ", ".join(f"{count} in {folder}" for folder, count in left.most_common()))
+
+
 def build_gcc(options):
-    """Build the programs and the tests with gcc."""
+    """Build the programs and all tests with gcc and optimization."""
     # Full debug information costs a fifth of the compile time.
     yield from configure_and_make(
         "gcc", ["--enable-werror", "CFLAGS=-O2 -g1"] if options.ci else [])
 
 
 def test(options):
-    """Run the unit, system, integration and lint tests."""
+    """Run all unit, system, integration and lint tests."""
     # The additional tests start first, because they take long and mostly wait.
     additional = make_variable("gcc", "ci_tests") if options.ci else []
     yield from run_tests("gcc", additional + make_variable("gcc", "TESTS"))
@@ -256,9 +310,9 @@ def build_asan(_options):
 
 def asan(options):
     """Run the tests and OPA's cases under ASan and UBSan."""
-    listed = read_test_list("asan-tests")
     tests = [test for test in make_variable("asan", "TESTS")
-             if options.long or listed.get(test, not test.startswith(DAEMON_TEST_FOLDERS))]
+             if options.long or
+             is_listed("asan-tests", test, not test.startswith(DAEMON_TEST_FOLDERS))]
     yield from run_tests("asan", tests, 3 * CPUS)
     yield from run_rego_cases("asan")
 
@@ -431,6 +485,8 @@ class Stage:
 STAGES = [
     Stage("peers", peers),
     Stage("autoreconf", autoreconf),
+    Stage("build-quick", build_quick, "autoreconf"),
+    Stage("quick", quick, "build-quick"),
     Stage("build", build_gcc, "autoreconf"),
     Stage("test", test, "build", uses_peers=True),
     Stage("rego", rego, "build"),
@@ -451,6 +507,6 @@ STAGES = [
     Stage("arm64", arm64, "build-arm64"),
 ]
 
-DEFAULT_STAGES = ["test", "rego"]
-CI_STAGES = DEFAULT_STAGES + ["asan", "tsan", "fuzz"]
+DEFAULT_STAGES = ["quick"]
+CI_STAGES = ["test", "rego", "asan", "tsan", "fuzz"]
 LONG_STAGES = CI_STAGES + ["simulator", "soak", "coverage", "no-daemons", "distcheck", "arm64"]
