@@ -179,7 +179,7 @@ invalid_value_error_names_the_flag(void **state)
 		    "18446744073709551615" },
 		{ { "--version", "0" }, "--version must be at least 1" },
 		{ { "--name" }, "--name requires a value" },
-		{ { "--nam", "x" }, "unknown option --nam" },
+		{ { "--nam", "x" }, "unknown option --nam; did you mean --name?" },
 		{ { "-lx" }, "unknown option -x" },
 	};
 	struct fixture *f = *state;
