@@ -165,8 +165,8 @@ start_agent(struct demo_daemons *d, const char *controllers, struct diag *diag)
 	    "id: " DEMO_AGENT "\n"
 	    "region: " DEMO_REGION "\n"
 	    "shm-dir: ''\n"
-	    "scale-command: [" SHOP_SCALE_HOOK "]\n"
-	    "observe-command: [" SHOP_OBSERVE_HOOK "]\n"
+	    "scale-command: [./" SHOP_SCALE_HOOK "]\n"
+	    "observe-command: [./" SHOP_OBSERVE_HOOK "]\n"
 	    "controllers:\n%s", controllers), diag) != OK)
 		return diag->code;
 	return demo_daemon_start(&d->agent, diag);

@@ -6,6 +6,7 @@
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <unistd.h>
 
 #include "api/wire/wire.h"
@@ -225,11 +226,11 @@ void
 shop_serve_hook(const char *program)
 {
 	static char input[HOOK_INPUT_MAX];
-	bool scales = strcmp(program, SHOP_SCALE_HOOK) == 0;
+	bool scales = strcmp(basename(program), SHOP_SCALE_HOOK) == 0;
 	struct buf text = { 0 };
 	enum err e;
 
-	if (!scales && strcmp(program, SHOP_OBSERVE_HOOK) != 0)
+	if (!scales && strcmp(basename(program), SHOP_OBSERVE_HOOK) != 0)
 		return;
 	if (fgets(input, sizeof(input), stdin) == NULL || strstr(input, "/checkout") == NULL)
 		e = ERR_NOTFOUND;

@@ -8,8 +8,8 @@
 #include "base/base.h"
 
 /* The hooks are links to this program, because the host may have no shell. */
-#define SHOP_SCALE_HOOK "./regent-demo-scale"
-#define SHOP_OBSERVE_HOOK "./regent-demo-observe"
+#define SHOP_SCALE_HOOK "regent-demo-scale"
+#define SHOP_OBSERVE_HOOK "regent-demo-observe"
 
 enum {
 	SHOP_REPLICA_RATE = 8, /* requests per second that one replica can serve */
