@@ -17,7 +17,7 @@ ARG BASE=debian:trixie-slim
 FROM ${BASE} AS build
 WORKDIR /src
 COPY contrib/setup contrib/setup
-RUN contrib/setup --build debhelper
+RUN contrib/setup --build build-essential debhelper
 COPY . .
 ARG CFLAGS
 RUN contrib/deb
