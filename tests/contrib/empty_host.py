@@ -4,6 +4,7 @@
 
 Every name resolves to 127.0.0.1. It prints a line when it is ready, and ends with its input.
 """
+import fcntl
 import http.server
 import socket
 import ssl
@@ -11,6 +12,8 @@ import struct
 import subprocess
 import sys
 import threading
+
+SIOCSIFFLAGS, IFF_UP = 0x8914, 1  # See netdevice(7).
 
 
 class Handler(http.server.BaseHTTPRequestHandler):
@@ -31,7 +34,8 @@ def serve_dns(server):
 
 
 def main(root, certificate, key):
-    subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
+    with socket.socket() as any_socket:
+        fcntl.ioctl(any_socket, SIOCSIFFLAGS, struct.pack("16sH22x", b"lo", IFF_UP))
     for name in "proc", "dev":
         subprocess.run(["mount", "--rbind", f"/{name}", f"{root}/{name}"], check=True)
     dns = socket.socket(type=socket.SOCK_DGRAM)
