@@ -133,7 +133,7 @@
 #    - {match: shop.*.ok, target: $1, signal: requests}
 #    - {match: shop.*.failed, target: $1, signal: failures}
 #    - {match: mail.waiting, target: mailer, signal: gauge,
-#       name: queue_depth}     # merged as set in the target's `gauges`
+#       name: queue_depth}     # needs an entry in the target's `metrics`
 #    - {match: shop.latency, tags: {to: payments*}, circuit: payments,
 #       signal: calls, slow_call_duration: 500ms}
 #  scrape:                       # Prometheus text or OpenMetrics

@@ -12,7 +12,7 @@ data:
       return {status = "Progressing", message = "Waiting for Regent to sync the spec"}
     end
     -- A target that only observes cannot harm its application.
-    if obj.spec.mode == "Observe" then
+    if obj.spec.mode == "observe" then
       conditions.SignalsAvailable = nil
     end
 

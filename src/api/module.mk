@@ -9,7 +9,6 @@ src_api_libapi_la_SOURCES = \
 	src/api/rollout_state.c \
 	src/api/rollout_state.h \
 	src/api/row/active_bundle.def \
-	src/api/row/actuator.def \
 	src/api/row/agent.def \
 	src/api/row/audit.def \
 	src/api/row/authorship.def \
@@ -23,7 +22,6 @@ src_api_libapi_la_SOURCES = \
 	src/api/row/change_event.def \
 	src/api/row/checkpoint.def \
 	src/api/row/circuit.def \
-	src/api/row/circuit_spec.def \
 	src/api/row/builtin_metrics.def \
 	src/api/row/bundle_data.def \
 	src/api/row/decision.def \
@@ -40,7 +38,6 @@ src_api_libapi_la_SOURCES = \
 	src/api/row/field_index.h \
 	src/api/row/revocation.def \
 	src/api/row/role_binding.def \
-	src/api/row/group.def \
 	src/api/row/history_entry.def \
 	src/api/row/incident.def \
 	src/api/row/input.def \
@@ -50,7 +47,6 @@ src_api_libapi_la_SOURCES = \
 	src/api/row/lease.def \
 	src/api/row/manager.def \
 	src/api/row/manifest.def \
-	src/api/row/metric_fields.def \
 	src/api/row/metrics.def \
 	src/api/row/object_common.def \
 	src/api/row/object_ref.def \
@@ -78,7 +74,9 @@ src_api_libapi_la_SOURCES = \
 	src/api/row/summary.h \
 	src/api/row/target_lease.c \
 	src/api/row/target_size.c \
-	src/api/row/target_spec.def \
+	src/api/row/spec.h \
+	src/api/row/spec_check.c \
+	src/api/row/spec_fields.h \
 	src/api/row/test_scenario.def \
 	src/api/row/test_step.def \
 	src/api/row/join_token.def \

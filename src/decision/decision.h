@@ -38,10 +38,6 @@ enum {
 	SETTING_NAME_MAX = 128, /* Bytes of a name in a list setting. */
 };
 
-struct scale_metric { /* One entry of the `metrics` setting. */
-	struct str name;
-	bool inverse; /* The value doubles when the replicas are halved. */
-};
 struct scale_floor { /* A scheduled minimum for a time of day. */
 	struct tz *tz;
 	struct str zone;
@@ -49,10 +45,6 @@ struct scale_floor { /* A scheduled minimum for a time of day. */
 	unsigned days; /* Start days as a bit mask; bit 0 is Sunday. */
 	unsigned from_min, to_min; /* Minutes of the day; from > to ends the next day. */
 	uint32_t replicas;
-};
-struct setting_metrics {
-	const struct scale_metric *rows;
-	size_t n;
 };
 struct setting_schedule {
 	const struct scale_floor *rows;
@@ -69,12 +61,13 @@ struct scale_settings {
 #include "decision/settings/settings.def"
 };
 struct breaker_settings {
+	enum row_strategy strategy; /* These two are fields of the spec. */
+	int64_t error_percent; /* 0 if the policy decides. */
 #define CIRCUIT(field, name, level, initial, type, help) int64_t field;
 #include "decision/settings/settings.def"
 };
 
 /* Values of the enumerated settings, in the order of settings.def. */
-enum { BREAKER_ADAPTIVE, BREAKER_THRESHOLD };
 /* An HPA without `behavior` uses an older algorithm, and not the defaults of that field. */
 enum scale_emulation { SCALE_EMULATE_OFF, SCALE_EMULATE_HPA, SCALE_EMULATE_HPA_WITHOUT_BEHAVIOR };
 /* Values of `short_window_mode`: which decisions consult the short window.
@@ -173,11 +166,9 @@ enum { SETTING_LAYERS = 3 };
  * from least to most specific: "*", REST and the full key. The results borrow
  * from `key`. */
 void setting_keys(struct str key, struct str ret[SETTING_LAYERS]);
-/* Builds the layer of an object's spec from its `settings` member. Circuit
- * settings that are written directly in the spec take precedence. Sets *ret to
- * NULL if the spec has no settings. Returns ERR_INVAL for a bad setting. */
-MUST_CHECK enum err setting_layer_from_spec(enum row_object kind,
-    struct value spec, struct value settings, struct setting_layer **ret,
+
+/* Returns ERR_INVAL if a spec has a setting at its top level, and says where it belongs. */
+MUST_CHECK enum err setting_check_misplaced(enum row_object kind, struct value spec,
     struct diag *diag);
 
 /* Scaling */
@@ -264,6 +255,7 @@ struct scale_input {
 	bool woken; /* A request has arrived that the metrics do not show yet. */
 	bool is_surge; /* The metrics are those of two seconds between ticks. */
 	bool has_metric_source; /* The spec names a source of metrics. */
+	bool lacks_inverse_metric; /* Not even cpu_avg is inverse to the size. */
 	int64_t observed_since_ns; /* When `observed` last changed; 0 = long ago. */
 	bool ready_known;
 	uint32_t ready; /* Ready replicas; the other observed ones are starting. */

@@ -113,7 +113,6 @@ src_storage_libstorage_la_SOURCES += \
 	src/storage/state/row.c \
 	src/storage/state/decision_args.def \
 	src/storage/state/signing_keys.c \
-	src/storage/state/spec.def \
 	src/storage/state/state.c \
 	src/storage/state/state.h \
 	src/storage/state/watch.c

@@ -136,20 +136,23 @@ def teams(request):
 def test_queries_and_target_checks(teams):
     for i in range(5):
         teams.blog.write("target put", key=f"{BLOG}{i}", spec=teams.spec(
-            queries={f"q{k}": f"slow_{i}_{k}" for k in range(16)}))
+            metrics=[{"name": f"q{k}", "query": f"slow_{i}_{k}"} for k in range(16)]))
     wait_until(lambda: teams.prometheus.n_slow >= 100, 60, "the slow queries fill some ticks")
     teams.assert_shop_works()
     teams.assert_blog_is_named("Prometheus queries")
 
     for _ in range(8):
-        teams.blog.send_write("target check", key=BLOG, spec=teams.spec(queries={"a": "slow"}))
-    teams.shop.write("target check", key=SHOP, spec=teams.spec(queries={"a": "jobs"}))
+        teams.blog.send_write("target check", key=BLOG,
+                              spec=teams.spec(metrics=[{"name": "a", "query": "slow"}]))
+    teams.shop.write("target check", key=SHOP,
+                     spec=teams.spec(metrics=[{"name": "a", "query": "jobs"}]))
     assert "BUSY" in [teams.blog.receive()["code"] for _ in range(8)]
 
 
 @pytest.mark.parametrize("teams", ["5s"], indirect=True)  # Queries then get their full time.
 def test_decision_is_committed_while_queries_of_its_tick_hang(teams):
-    teams.blog.write("target put", key=BLOG, spec=teams.spec(queries={"a": "slow"}))
+    teams.blog.write("target put", key=BLOG,
+                     spec=teams.spec(metrics=[{"name": "a", "query": "slow"}]))
     teams.shop.write("target put", key=SHOP, spec=teams.spec(
         metrics=[{"name": "jobs", "query": "jobs", "per_replica": 1}]))
     teams.prometheus.value = 12
@@ -224,7 +227,7 @@ def test_audit_space(teams):
 
 
 def test_storage(teams):
-    large = {"queries": {f"q{k}": "jobs" + " " * 4000 for k in range(5)}}
+    large = {"metrics": [{"name": f"q{k}", "query": "jobs" + " " * 4000} for k in range(5)]}
     assert "namespace blog would exceed its storage quota" in teams.fill(
         teams.blog, "target put", lambda i: {"key": f"{BLOG}{i}", "spec": teams.spec(**large)})
     teams.assert_blog_is_named("storage")

@@ -207,7 +207,8 @@ def start_regent(fleet, service, options):
                 hook=())
     fleet.regent_json("target", "put", KEY, "-", stdin=json.dumps({
         "min": MIN, "max": MAX, "actuator": {"agent": "node-1"},
-        "queries": QUERIES | CPU_QUERIES[options.cpu]}))
+        "metrics": [{"name": name, "query": query}
+                    for name, query in (QUERIES | CPU_QUERIES[options.cpu]).items()]}))
 
 
 def watch_policy(fleet, stopping):

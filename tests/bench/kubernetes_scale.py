@@ -23,7 +23,7 @@ PER_NAMESPACE = 100
 IDLE_S = 60
 SETTLED_S = 20
 SCALE_TIMEOUT_S = 600
-SPEC = {"minReplicas": 1, "maxReplicas": 2, "metrics": [{"resource": "cpu", "utilization": 50}]}
+SPEC = {"min": 1, "max": 2, "metrics": [{"resource": "cpu", "utilization": 50}]}
 
 
 def create_namespace(plane, count):

@@ -125,10 +125,10 @@ class EndToEndRun(Run):
     def put_target(self, name, agent):
         """Assigns the target to an agent, or with None to the agents that have a label."""
         self.log(f"  {name} is assigned to {agent or 'a label'}")
-        spec = {"min": BOUNDS[name][0], "max": BOUNDS[name][1], "hook_ms": 5000,
+        spec = {"min": BOUNDS[name][0], "max": BOUNDS[name][1], "hook_timeout": "5s",
                 "actuator": {"agent": agent} if agent else {"labels": {"role": "scaler"}},
-                "metrics": [{"name": "queue", "per_replica": JOBS_PER_REPLICA}],
-                "gauges": {"queue": "max"}, "settings": {"scale_down": {"stabilization": "10s"}}}
+                "metrics": [{"name": "queue", "per_replica": JOBS_PER_REPLICA, "aggregate": "max"}],
+                "settings": {"scale_down": {"stabilization": "10s"}}}
         self.command("target", "put", target_key(name), "-", stdin=json.dumps(spec))
 
     def resize(self, name, send=None):
@@ -210,7 +210,8 @@ class EndToEndRun(Run):
         for name, agent in zip(BOUNDS, (AGENTS[0], None, AGENTS[1])):
             self.put_target(name, agent)
         self.command("target", "put", target_key(CLOCK), "-", stdin=json.dumps(
-            {"min": 1, "max": 100000, "mode": "observe", "gauges": {"queue": "max"},
+            {"min": 1, "max": 100000, "mode": "observe",
+             "metrics": [{"name": "queue", "aggregate": "max"}],
              "labels": {"clock": "yes"}, "settings": CLOCK_SETTINGS}))
         for name in FORCED, AUTOMATIC:
             self.command("circuit", "put", circuit_key(name), "-", stdin=json.dumps(

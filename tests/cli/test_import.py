@@ -80,7 +80,7 @@ def test_hpa_with_every_metric_type():
     assert resource["metadata"] == {"name": "api", "labels": {"team": "no"}}
     assert resource["spec"] == {
         "scaleTargetRef": manifest("hpa.yaml")["spec"]["scaleTargetRef"],
-        "mode": "Observe", "minReplicas": 2, "maxReplicas": 50,
+        "mode": "observe", "min": 2, "max": 50,
         "metrics": [
             {"resource": "memory", "container": "app", "average": 1536 << 20},
             {"name": "sessions", "average": 1.5,
@@ -375,7 +375,7 @@ def test_rabbitmq_url_selects_the_virtual_host(host, vhost):
 ])
 def test_refused_object_fails_and_leaves_the_others(source):
     (resource,), notes = run_import(hpa(), source, status=1)
-    assert resource["spec"]["maxReplicas"] == 9 and "1 not imported" in notes
+    assert resource["spec"]["max"] == 9 and "1 not imported" in notes
 
 
 def test_generated_and_unrelated_objects_are_skipped():

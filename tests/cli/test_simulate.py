@@ -21,6 +21,7 @@ scenarios:
       - {from: 60s, load: 3}
       - {from: 50s, to: 200s, leaderless: true}
 """
+THRESHOLD_SCENARIOS = SCENARIOS.replace("all: {", "all: {circuit: {strategy: threshold}, ")
 SCALING = """\
 package scaling
 offered := input.metrics.request_rate / (1 - object.get(input.metrics, "rejected_rate", 0))
@@ -76,8 +77,7 @@ def test_without_a_leader_nothing_is_decided(folder):
 
 
 def test_threshold_strategy_never_sheds(folder):
-    (folder / "grows" / "data.json").write_text(
-        json.dumps({"regent": {"circuits": {"*": {"strategy": "threshold"}}}}))
+    (folder / "s.yaml").write_text(THRESHOLD_SCENARIOS)
     decisions = [d for d in results(folder, "--only", "crowd")["crowd"][0]["decisions"]
                  if d["object"] == "circuit"]
     assert {d["after"] for d in decisions if d["before"] == "closed"} == {"open"}
@@ -94,7 +94,8 @@ def test_target_flag_selects_the_bundle_settings(folder):
         'package scaling\ndesired_replicas := 9 if input.deployment == "checkout"\n')
     (folder / "grows" / "data.json").write_text(json.dumps({"regent": {
         "targets": {"us/shop/deployment/checkout": {"scale_up": {"replicas": 1, "period": "30m"}}},
-        "circuits": {"shop/circuit/checkout": {"open_duration": "77s", "strategy": "threshold"}}}}))
+        "circuits": {"shop/circuit/checkout": {"open_duration": "77s"}}}}))
+    (folder / "s.yaml").write_text(THRESHOLD_SCENARIOS)
     decisions = results(folder, "--only", "crowd", "--target",
                         "us/shop/deployment/checkout")["crowd"][0]["decisions"]
     assert max(d["after"] for d in decisions if d["object"] == "target") == 5

@@ -47,9 +47,10 @@ class Node:
             "REGENT_AGENT_URL": f"http://127.0.0.1:{self.agent.http}",
             "REGENT_CIRCUIT_DIR": self.agent.shm_dir, **env})
 
-    def put(self, name, **spec):
+    def put(self, name, settings=None, **spec):
+        spec["settings"] = {"window": "2m", **(settings or {})}
         self.fleet.regent_json("circuit", "put", f"eu/shop/circuit/{name}", "-",
-                               stdin=json.dumps({"service": name, "window": "2m", **spec}))
+                               stdin=json.dumps({"service": name, **spec}))
 
     def force(self, name, state):
         self.fleet.regent_json("circuit", "override", f"eu/shop/circuit/{name}", state)
@@ -161,21 +162,22 @@ def test_open_circuit_rejects_without_any_request(node, service, via):
 
 
 def test_circuit_opens_probes_and_closes(node, service):
-    name = node.circuit(None, min_volume=10, open_duration="1s")
+    name = node.circuit(None, settings={"min_volume": 10, "open_duration": "1s"})
     node.wait_results(["open"] * 5, name, service.url(500), count=5)
     wait_until(lambda: node.client.call(name, service.url(200), count=5) == [200] * 5 and
                node.agent.peek(name).get("state") == "closed", 90, "probes close the circuit")
 
 
 def test_admin_passes_an_open_circuit(node, service):
-    name = node.circuit(None, min_volume=10, open_duration="5m")
+    name = node.circuit(None, settings={"min_volume": 10, "open_duration": "5m"})
     node.wait_results(["open"] * 5, name, service.url(500), count=5)
     node.wait_results([500] * 5, name, service.url(500), count=5, metadata={"role": "admin"})
     node.wait_results(["open"] * 5, name, service.url(500), count=5, metadata={"role": "user"})
 
 
 def test_share_is_admitted_and_keys_are_sticky(node, service):
-    name, url = node.circuit(None, min_volume=10, labels={"share": "half"}), service.url(200)
+    name = node.circuit(None, settings={"min_volume": 10}, labels={"share": "half"})
+    url = service.url(200)
     wait_until(lambda: node.client.call(name, url, count=2) and
                node.agent.peek(name).get("share") == 50, 60, lambda: node.agent.peek(name))
     wait_until(lambda: 18 <= node.client.call(name, url, count=40).count(200) <= 22, 60,
@@ -410,7 +412,8 @@ def test_retry_after_pauses_calls_unless_it_concerns_one_key_or_is_overridden(no
     assert node.client.call(name, url, count=6, now_ms=0) == [429] * 5 + ["open"]
     assert node.client.call(name, url, now_ms=2999) == ["open"]
     assert node.client.call(name, service.url(200), now_ms=3000) == [200]
-    node.wait_results(["open"] * 3, node.circuit(None, min_volume=10000), url, count=3)
+    node.wait_results(["open"] * 3, node.circuit(None, settings={"min_volume": 10000}), url,
+                      count=3)
     assert node.client.call(node.circuit("closed"), url, count=8) == [429] * 8
 
 

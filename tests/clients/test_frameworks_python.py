@@ -22,7 +22,7 @@ pytestmark = [
 
 @pytest.fixture(scope="module")
 def env(dev):
-    dev.regent_json("circuit", "put", KEY, "-", stdin="{service: payments, window: 2m}")
+    dev.regent_json("circuit", "put", KEY, "-", stdin="{service: payments, settings: {window: 2m}}")
     agent = dev.agent("a", "eu")
     return {"REGENT_AGENT_URL": f"http://127.0.0.1:{agent.http}", "no_proxy": "*",
             "PYTHONPATH": ":".join([LIBRARY, f"{LIBRARY}/examples", *FOLDERS])}

@@ -17,7 +17,8 @@ from harness import FAULTS, LANGUAGES, Dependency, Driver, build_driver
 SECONDS = int(os.environ.get("SOAK_SECONDS") or 3600)
 ROUND_S = 0.5  # About 40 calls per driver and second.
 RESTART_S = min(60, SECONDS / 8)
-CIRCUITS = {"steady": {}, "faulty": {"retries": 1, "open_duration": "1s"}, "pool": {"each": "instance"}}
+CIRCUITS = {"steady": {}, "faulty": {"retries": 1, "settings": {"open_duration": "1s"}},
+            "pool": {"each": "instance"}}
 # The growth that is not a leak: a factor, and a constant for pools and allocators.
 GROWTH = {"MiB": (1.1, 12), "threads": (1.1, 8), "descriptors": (1.1, 16)}
 # These runtimes would otherwise grow their heaps for a long time before they collect garbage.

@@ -18,7 +18,7 @@ check_resources(const struct importer *importer)
 		struct str mode = wire_str_or(wire_get(resources.items[i], "spec"), "mode",
 		    STR(""));
 
-		MUST(str_eq_c(mode, "Observe"));
+		MUST(str_eq_c(mode, "observe"));
 	}
 }
 

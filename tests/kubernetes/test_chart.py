@@ -313,7 +313,7 @@ def imported(installed, plane):
 
 
 def test_imported_hpa_is_observed_and_reported(imported, plane):
-    assert {"shop", "web", "4", "Observe"} <= set(
+    assert {"shop", "web", "4", "observe"} <= set(
         plane.kubectl("get", "scalingtargets", "-A").split())
     imported.wait(lambda: "shop/deployment/web" in plane.run(
         program("regent"), "report", "--since", "7d", check=False).stdout, "the report")
@@ -323,7 +323,7 @@ def test_imported_hpa_is_observed_and_reported(imported, plane):
 @pytest.fixture(scope="module")
 def enforcing(imported, plane):
     plane.delete("/apis/autoscaling/v2/namespaces/shop/horizontalpodautoscalers/web")
-    plane.patch(TARGET, {"spec": {"mode": "Enforce"}})
+    plane.patch(TARGET, {"spec": {"mode": "enforce"}})
     imported.scale_with_load(6)
     return imported
 
@@ -482,7 +482,7 @@ def test_agent_only_release_syncs_its_region(upgraded, plane):
     workload = plane.deployment("billing", "api", 1)
     plane.create({"apiVersion": "regent.example/v1alpha1", "kind": "ScalingTarget",
                   "metadata": {"namespace": "billing", "name": "api"},
-                  "spec": {"scaleTargetRef": {"name": "api"}, "minReplicas": 2, "maxReplicas": 3}})
+                  "spec": {"scaleTargetRef": {"name": "api"}, "min": 2, "max": 3}})
     upgraded.wait(lambda: plane.replicas(workload) == 2, "the agent of eu")
     assert "eu/billing/deployment/api" in upgraded.regent("target", "list")
     plane.kubectl("delete", "-f", "-", stdin=manifests)
@@ -502,7 +502,7 @@ def test_policy_bundle_is_read_from_a_config_map(upgraded, plane):
 def test_deleted_namespace_takes_its_targets_along(upgraded, plane):
     """The agents' Role is deleted with it, and the deletion queries Regent's APIService."""
     plane.deployment("team", "api", 1)
-    for kind, spec in [("ScalingTarget", {"scaleTargetRef": {"name": "api"}, "maxReplicas": 3}),
+    for kind, spec in [("ScalingTarget", {"scaleTargetRef": {"name": "api"}, "max": 3}),
                        ("Circuit", {"service": "api"})]:
         plane.create({"apiVersion": "regent.example/v1alpha1", "kind": kind, "spec": spec,
                       "metadata": {"namespace": "team", "name": "api"}})

@@ -52,7 +52,7 @@ class Cluster:
 
     def target(self, namespace, name="web", workload="web", **spec):
         return self.create("ScalingTarget", namespace, name,
-                           **{"scaleTargetRef": {"name": workload}, "maxReplicas": 10, **spec})
+                           **{"scaleTargetRef": {"name": workload}, "max": 10, **spec})
 
     def circuit(self, namespace, name):
         return self.create("Circuit", namespace, name, service=name)
@@ -121,7 +121,7 @@ def k8s(plane):
 
 
 def test_target_scales_and_keeps_last_good_spec(k8s, plane, namespace):
-    path = k8s.target(namespace, minReplicas=4)
+    path = k8s.target(namespace, min=4)
     key = k8s.wait(path, "WorkloadNotFound")["key"]
     web = plane.deployment(namespace, "web", 2)
     assert k8s.wait(path, currentReplicas=4, desiredReplicas=4, readyReplicas=0)
@@ -132,7 +132,7 @@ def test_target_scales_and_keeps_last_good_spec(k8s, plane, namespace):
         "uid": plane.get(path)["metadata"]["uid"]}
     assert [record["user"] for record in k8s.audit(key)] == ["agent:k8s/kubernetes"]
 
-    k8s.seen["edited"] = plane.patch(path, {"spec": {"minReplicas": 6, "metrics": [
+    k8s.seen["edited"] = plane.patch(path, {"spec": {"min": 6, "metrics": [
         {"name": "a", "value": 1}, {"name": "a", "value": 2}]}})
     k8s.wait(path, "InvalidSpec", text="stays in effect", desiredReplicas=4)
     assert k8s.wait_event(namespace, "InvalidSpec")["type"] == "Warning"
@@ -161,7 +161,7 @@ def test_target_scales_and_keeps_last_good_spec(k8s, plane, namespace):
 
 def test_older_resource_wins_and_hpa_is_a_conflict(k8s, plane, namespace):
     web = plane.deployment(namespace, "web", 2)
-    older, newer = k8s.target(namespace, "z"), k8s.target(namespace, "a", minReplicas=5)
+    older, newer = k8s.target(namespace, "z"), k8s.target(namespace, "a", min=5)
     k8s.wait(newer, "Conflict", text=f"{namespace}/z")
     k8s.wait(older, desiredReplicas=2)
     assert plane.replicas(web) == 2
@@ -318,12 +318,12 @@ def test_outage_of_controllers_is_shown_and_changes_catch_up(k8s, plane, namespa
     path, gone = (k8s.circuit(namespace, name) for name in ("kept", "gone"))
     kept_key, gone_key = k8s.wait(path)["key"], k8s.wait(gone)["key"]
     k8s.fleet.any().kill()
-    plane.patch(path, {"spec": {"minVolume": 7}})
+    plane.patch(path, {"spec": {"settings": {"minVolume": 7}}})
     plane.delete(gone)
     k8s.wait(path, "ControllersUnreachable")
     k8s.fleet.start()
     k8s.wait(path)
-    assert k8s.row(kept_key)["spec"]["min_volume"] == 7
+    assert k8s.row(kept_key)["spec"]["settings"]["min_volume"] == 7
     k8s.wait_pruned(gone_key)
     assert k8s.health("ControllersUnreachable") == "Degraded"
 

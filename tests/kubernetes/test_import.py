@@ -58,7 +58,7 @@ def test_api_server_stores_the_output_unchanged(plane, namespace):
         assert item["spec"].pop("scaleTargetRef", {}).items() >= \
             printed["spec"].pop("scaleTargetRef", {}).items()
         assert item["spec"] == printed["spec"]
-    assert {"CURRENT", "DESIRED", "MODE", "REASON", "Observe"} <= \
+    assert {"CURRENT", "DESIRED", "MODE", "REASON", "observe"} <= \
         set(plane.kubectl("get", "scalingtargets", "-A").split())
     result = plane.run("kubectl", "patch", "-n", namespace, "rst", "old", "--type=merge", "-p",
                        '{"spec": {"scaleTargetRef": {"name": "new"}}}', check=False)
@@ -75,8 +75,8 @@ def test_controller_accepts_the_targets(plane, dev, tmp_path):
 @pytest.mark.parametrize("spec, error", [
     ({"slo": {"p99Latency": "1s", "budget": 0.01}, "parameters": {"a_b": [1]}}, None),
     ({"slo": {"p99Latency": "1s", "budget": "1%"}, "dependsOn": ["db"]}, None),
-    ({"minReplicas": 6}, "minReplicas"),
-    ({"mode": "observe"}, "spec.mode"),
+    ({"min": 6}, "min must not exceed"),
+    ({"mode": "shadow"}, "spec.mode"),
     ({"actuator": {"agent": "a"}}, "spec.actuator"),
     ({"dependsOn": ["eu/other/circuit/db"]}, "spec.dependsOn"),
     ({"settings": {"scaleDown": {"stabilization": "1m"}, "cooldown": 0}}, None),
@@ -84,7 +84,8 @@ def test_controller_accepts_the_targets(plane, dev, tmp_path):
     ({"settings": {"cooldown": "soon"}}, "spec.settings.cooldown"),
     ({"settings": {"scale_up": {}}}, "spec.settings.scale_up"),
     ({"metrics": [{"value": 1}]}, "resource or name"),
-    ({"metrics": [{"resource": "cpu"}]}, "exactly one"),
+    ({"metrics": [{"name": "a", "aggregate": "last"}]}, None),
+    ({"metrics": [{"name": "a", "value": 1, "perReplica": 1}]}, "at most one"),
     ({"metrics": [{"name": "a", "value": 0}]}, "greater than 0"),
     ({"metrics": [{"name": "a", "utilization": 5}]}, "utilization is only valid"),
     ({"metrics": [{"resource": "cpu", "perReplica": 5}]}, "perReplica is not valid"),
@@ -96,5 +97,5 @@ def test_api_server_validates_scaling_targets(plane, spec, error):
         "POST", "/apis/regent.example/v1alpha1/namespaces/kube-system/scalingtargets"
         "?dryRun=All&fieldValidation=Strict",
         {"apiVersion": "regent.example/v1alpha1", "kind": "ScalingTarget", "metadata": {"name": "a"},
-         "spec": {"scaleTargetRef": {"name": "a"}, "maxReplicas": 5, **spec}})
+         "spec": {"scaleTargetRef": {"name": "a"}, "max": 5, **spec}})
     assert status == 201 if error is None else error in body["message"], body

@@ -155,13 +155,13 @@ def test_redis_list_from_import_through_enforcing_and_back(plane, keda, fleet, n
     worker.wait("mail is 15 with a target of 5 per replica", "3 desired, 3 requested")
 
     # With only the mode changed, KEDA still scales.
-    worker.set_mode("Enforce")
+    worker.set_mode("enforce")
     worker.wait("Conflict: ScaledObject jobs", "autoscaling.keda.sh/paused=regent")
     keda.set_length("Mail", 20)
     worker.wait_size(4)
 
     # With only the annotation, nothing scales, and Regent says so.
-    worker.set_mode("Observe")
+    worker.set_mode("observe")
     wait_until(lambda: "Conflict" not in worker.explain(), 120, worker.explain)
     writes, steps = worker.writes(), keda.own_steps(namespace)
     plane.run(*switch)
@@ -171,7 +171,7 @@ def test_redis_list_from_import_through_enforcing_and_back(plane, keda, fleet, n
     assert worker.writes() == writes and worker.sizes_by_regent() == []
     assert plane.run(REGENT, "import", "-n", namespace).stdout == ""
 
-    worker.set_mode("Enforce")
+    worker.set_mode("enforce")
     for length, size in [(30, 6), (2, 0), (3, 1)]:
         keda.set_length("Mail", length)
         worker.wait_scaled_by_regent(size)
@@ -180,7 +180,7 @@ def test_redis_list_from_import_through_enforcing_and_back(plane, keda, fleet, n
     keda.operator.kill()
     keda.operator.start()
     plane.patch(f"/apis/regent.example/v1alpha1/namespaces/{namespace}/scalingtargets/jobs",
-                {"spec": {"maxReplicas": 20}})
+                {"spec": {"max": 20}})
     keda.set_length("Mail", 60)
     worker.wait_scaled_by_regent(12)
     assert plane.get(f"/apis/autoscaling/v2/namespaces/{namespace}/horizontalpodautoscalers")[
@@ -204,7 +204,7 @@ def test_formula_keeps_its_meaning(plane, keda, fleet, namespace):
                                       "activationTarget": "5"})
     worker.wait_size(4)
     plane.run(*worker.run_import())
-    worker.set_mode("Enforce")
+    worker.set_mode("enforce")
     worker.wait("scaling to 4 replicas: ok")
     for key, length, size in [("retry", 2, 6), ("retry", 0, 0), ("new", 6, 3)]:
         keda.set_length(key, length)

@@ -633,7 +633,7 @@ def test_real_incident_is_shown_and_explained(make_fleet, chromium, traffic, tmp
         leader.regent_json("target", "put", f"eu/shop/deployment/{name}", "-", stdin=(
             f"min: 1\nmax: 10\nreplicas: {i + 1}\nactuator: {{agent: node-{i}}}\n"))
     leader.regent_json("circuit", "put", PAYMENTS, "-", stdin=json.dumps(
-        {"service": "payments", "min_volume": 50, "open_duration": "10m"}))
+        {"service": "payments", "settings": {"min_volume": 50, "open_duration": "10m"}}))
     chromium.wait_for_text("All systems healthy")
     paid = {"circuit": "payments", "ok": True, "count": 10}
     rows = [row("checkout", 9, 240), row("search", 7, 310), row("cart", 5, 90), paid]

@@ -12,8 +12,8 @@ from fleet import (FAST_ELECTION, SLOW, HttpServer, free_port, http_get, make_bu
                    wait_until, write)
 
 KEY = "eu/shop/circuit/payments"
-SPEC = (f"service: payments\nwindow: {10 * SLOW:.0f}s\nmin_volume: 20\n"
-        "open_duration: 1s\nprobes: 3\nsettings: {ramp_step_duration: 0}\n")
+SPEC = (f"service: payments\nsettings: {{window: {10 * SLOW:.0f}s, min_volume: 20, "
+        "open_duration: 1s, probes: 3, ramp_step_duration: 0}\n")
 
 
 class Envoy(peers.Envoy):

@@ -84,7 +84,7 @@ def test_sdk_metrics_scale_target(make_fleet, tmp_path):
     fleet.regent_json("bundle", "push", str(tmp_path), "--region", "eu")
     for key in KEYS:
         fleet.regent_json("target", "put", key, "-", stdin=json.dumps({
-            "min": 1, "max": 20, "replicas": 1, "gauges": {"depth": "sum"}}))
+            "min": 1, "max": 20, "replicas": 1, "metrics": [{"name": "depth", "aggregate": "sum"}]}))
     agent = fleet.agent("a1", "eu", "--grpc-address", f"127.0.0.1:{port}",
                         "--config", write(str(tmp_path), "agent.yaml",
                                           json.dumps({"sources": {"otlp": {

@@ -34,7 +34,8 @@ class GuardedProxy(Proxy):
     def configure(self, **settings):
         custom = {"serial": next(serial)}
         self.fleet.regent_json("circuit", "put", self.key, "-", stdin=json.dumps({
-            "service": self.name, "min_volume": 20, "open_duration": "1s", "settings": {"ramp_step_duration": 0},
+            "service": self.name,
+            "settings": {"min_volume": 20, "open_duration": "1s", "ramp_step_duration": 0},
             "custom": custom, **settings}))
         wait_until(lambda: self.state().get("settings", {}).get("custom") == custom, 60,
                    "the agent has the settings")

@@ -343,9 +343,9 @@ def test_audit_log_lists_changed_fields(dev):
 def test_circuit_put_show_list_delete(dev):
     key = "b3/shop/circuit/payments"
     dev.regent_json("circuit", "put", key, "-",
-                    stdin="service: payments\nmin_volume: 7\n")
+                    stdin="service: payments\nsettings: {min_volume: 7}\n")
     result = dev.regent_json("circuit", "show", key)
-    assert result["spec"] == {"service": "payments", "min_volume": 7}
+    assert result["spec"] == {"service": "payments", "settings": {"min_volume": 7}}
     assert result["state"] == "closed"
     rows = dev.regent_json("circuit", "list", "--region", "b3")
     assert [row["key"] for row in rows] == [key]
@@ -357,7 +357,8 @@ def test_circuit_put_show_list_delete(dev):
 @pytest.mark.parametrize("kind, key, spec, suggestion", [
     ("target", "b4/shop/deployment/web", "min: 1\nmaxx: 3\n", "max"),
     ("target", "b4/shop/deployment/web", '{"dependson": []}', "depends_on"),
-    ("circuit", "b4/shop/circuit/pay", "min_volum: 3\n", "min_volume"),
+    ("circuit", "b4/shop/circuit/pay", "stratgy: adaptive\n", "strategy"),
+    ("circuit", "b4/shop/circuit/pay", "min_volume: 3\n", 'under "settings"'),
     ("circuit", "b4/shop/circuit/pay", "service: pay\nsettings: {probe_sucesses: 3}\n",
      "probe_successes"),
 ])

@@ -194,7 +194,7 @@ def test_new_circuit_is_held_only_if_known_calls_exceed_its_limits(fleet):
 
     def put(**spec):
         return run(fleet, "circuit", "put", key, "-", "--create-region",
-                   stdin={**PAY, "window": "2m", **spec})
+                   stdin={**PAY, "settings": {"window": "2m"}, **spec})
 
     def delete():
         assert run(fleet, "circuit", "delete", key).code == OK

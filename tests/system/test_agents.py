@@ -475,8 +475,8 @@ def test_disconnected_agent_opens_and_closes_local_breaker(make_fleet):
 
 def test_agent_scoped_circuit_opens_only_on_failing_agent(fleet):
     put_circuit(fleet, "c1", spec=json.dumps({
-        "service": "pay", "scope": "agent", "open_duration": "1m",
-        "settings": {"jitter_percent": 0, "trip_failures": 0}}))
+        "service": "pay", "scope": "agent",
+        "settings": {"open_duration": "1m", "jitter_percent": 0, "trip_failures": 0}}))
     failing, healthy = (fleet.agent(f"c1-{n}", "c1") for n in (1, 2))
     for agent in (failing, healthy):
         wait_allow(agent, True)
@@ -506,8 +506,8 @@ def test_policy_opens_local_breaker(fleet):
         manifest={"metadata": {"regent": {"circuit": "strict"}}})
     fleet.regent_json("bundle", "push", folder, "--region", "c2")
     put_circuit(fleet, "c2", spec=json.dumps({
-        "service": "pay", "scope": "agent", "open_duration": "1m",
-        "settings": {"jitter_percent": 0, "trip_failures": 0}}))
+        "service": "pay", "scope": "agent",
+        "settings": {"open_duration": "1m", "jitter_percent": 0, "trip_failures": 0}}))
     failing, healthy = (fleet.agent(f"c2-{n}", "c2") for n in (1, 2))
     for agent in (failing, healthy):
         wait_allow(agent, True)
@@ -541,7 +541,7 @@ def test_policy_opens_local_breaker(fleet):
 
 
 def test_explain_shows_the_concurrency_limit(fleet):
-    put_circuit(fleet, "limit", spec="{service: pay, min_volume: 1000000}")
+    put_circuit(fleet, "limit", spec="{service: pay, settings: {min_volume: 1000000}}")
     agent = fleet.agent("limit-1", "limit")
     wait_until(lambda: agent.peek("pay"), 30, "the agent is in sync")
 
@@ -564,7 +564,7 @@ def test_agents_trip_before_the_fleet_opens_and_recovers(fleet):
     """The region has no bundle, and the calls stay far below `min_volume`."""
     key = circuit_key("c3")
     put_circuit(fleet, "c3", spec=json.dumps({
-        "service": "pay", "open_duration": "1s", "min_volume": 1000000}))
+        "service": "pay", "settings": {"open_duration": "1s", "min_volume": 1000000}}))
     first, second, idle = agents = [fleet.agent(f"c3-{n}", "c3") for n in (1, 2, 3)]
     wait_until(lambda: all(agent.peek("pay") for agent in agents), 30, "the agents are in sync")
 

@@ -297,8 +297,8 @@ open := input.metrics.error_rate > 0.1
 allow if input.request.role in data.external.trusted
 """
 CIRCUIT = "a1/shop/circuit/mail"
-LONG_OPEN_SPEC = ("service: mail\nwindow: 10s\nmin_volume: 20\nopen_duration: 10m\n"
-                  "max_open_duration: 10m\nsettings: {trip_failures: 0}\n")
+LONG_OPEN_SPEC = ("service: mail\nsettings: {window: 10s, min_volume: 20, open_duration: 10m, "
+                  "max_open_duration: 10m, trip_failures: 0}\n")
 
 
 def allows(agent, role):

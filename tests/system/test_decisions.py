@@ -205,8 +205,8 @@ def test_rollback_drops_in_flight_decisions(fleet, tmp_path):
 
 def test_forced_closed_circuit_ignores_policy(fleet, tmp_path):
     always_open(fleet, tmp_path, "r2")
-    circuit = Circuit(fleet, "r2", min_volume=20, open_duration="100ms",
-                      max_open_duration="100ms")
+    circuit = Circuit(fleet, "r2", settings={"min_volume": 20, "open_duration": "100ms",
+                                             "max_open_duration": "100ms"})
     with Traffic(circuit.agents, [BAD]):
         wait_until(lambda: circuit.row()["opens"] > 0, 60, "the policy opens the circuit")
         fleet.regent_json("circuit", "override", circuit.key, "closed")
@@ -234,7 +234,7 @@ def test_queue_depth_from_two_agents_scales_target(fleet, tmp_path):
     push(fleet, bundle, "g1")
     key = "g1/shop/deployment/mailer"
     put(fleet, "target", key, min=1, max=20, replicas=1,
-        actuator={"agent": "g1-1"}, gauges={"queue_depth": "sum"},
+        actuator={"agent": "g1-1"}, metrics=[{"name": "queue_depth", "aggregate": "sum"}],
         settings=dict(SETTINGS, short_window_mode="none", scale_up={"replicas": 20, "period": "1s"},
                       scale_in_check=False))
     server = HttpServer("text/plain")
@@ -274,10 +274,11 @@ def test_queue_depth_from_two_agents_scales_target(fleet, tmp_path):
 class Circuit:
     """A circuit and the agents of its region."""
 
-    def __init__(self, fleet, region, zones=("",) * AGENTS, **spec):
+    def __init__(self, fleet, region, zones=("",) * AGENTS, settings=None, **spec):
         self.fleet, self.region = fleet, region
         self.key = f"{region}/shop/circuit/pay"
-        put(fleet, "circuit", self.key, service="pay", window="10s", **spec)
+        put(fleet, "circuit", self.key, service="pay",
+            settings={"window": "10s", **(settings or {})}, **spec)
         self.agents = [
             fleet.agent(f"{region}-{n}", region,
                         *(("--labels", f"zone={zone}") if zone else ()))
@@ -309,10 +310,10 @@ GOOD = {"circuit": "pay", "ok": True}
 def test_circuit_below_min_volume_stays_closed(fleet, tmp_path):
     """Below min_volume, a circuit stays closed regardless of the policy."""
     always_open(fleet, tmp_path, "i1")
-    busy = Circuit(fleet, "i1", min_volume=100, open_duration="1m")
+    busy = Circuit(fleet, "i1", settings={"min_volume": 100, "open_duration": "1m"})
     for name in ("idle", "few"):
         put(fleet, "circuit", f"i1/shop/circuit/{name}", service=name,
-            window="10s", min_volume=100, settings={"trip_failures": 0})
+            settings={"window": "10s", "min_volume": 100, "trip_failures": 0})
     for agent in busy.agents:
         wait_until(lambda a=agent: a.circuit("few").get("allow"), 30,
                    "the agent is in sync")
@@ -329,8 +330,8 @@ def test_circuit_below_min_volume_stays_closed(fleet, tmp_path):
 
 
 def test_threshold_outage_is_logged_and_listed_as_one_incident(fleet):
-    circuit = Circuit(fleet, "th1", strategy="threshold", error_percent=20, min_volume=20,
-                      open_duration="100ms", max_open_duration="100ms", settings={"trip_failures": 0})
+    circuit = Circuit(fleet, "th1", strategy="threshold", error_percent=20, settings={
+        "min_volume": 20, "open_duration": "100ms", "max_open_duration": "100ms", "trip_failures": 0})
     cause = r"closed -> open: error rate [\d.]+% > 20% \(\d+ calls in \d+ s, \d of \d agents\)"
     with Traffic(circuit.agents, [BAD]):
         wait_until(lambda: circuit.row().get("status", {}).get("incident", {})
@@ -345,7 +346,7 @@ def test_threshold_outage_is_logged_and_listed_as_one_incident(fleet):
 
 def test_trips_and_surges_are_decided_without_ticks(make_fleet):
     fleet = make_fleet(1, "--scaling-interval", "4s", "--circuit-interval", "1m")
-    put(fleet, "circuit", "eu/shop/circuit/pay", service="pay", min_volume=10**9)
+    put(fleet, "circuit", "eu/shop/circuit/pay", service="pay", settings={"min_volume": 10**9})
     put(fleet, "target", "eu/shop/deployment/web", min=1, max=1000, service="shop",
         actuator={"agent": "n1"}, settings={"window": "1h", "scale_down": {"stabilization": "1h"}},
         metrics=[{"name": "queue_depth", "per_replica": 100}])
@@ -385,8 +386,8 @@ def test_trips_and_surges_are_decided_without_ticks(make_fleet):
 
 
 def test_threshold_with_agent_scope_needs_no_policy(fleet):
-    circuit = Circuit(fleet, "th2", zones=("",), strategy="threshold", scope="agent", min_volume=20,
-                      settings={"trip_failures": 0})
+    circuit = Circuit(fleet, "th2", zones=("",), strategy="threshold", scope="agent",
+                      settings={"min_volume": 20, "trip_failures": 0})
     with Traffic(circuit.agents, [BAD, dict(GOOD, count=30)]):
         wait_until(lambda: re.search(r"closed -> open: error rate [\d.]+% > 10%",
                                      circuit.agents[0].log_text()), 60, "the local breaker opens")
@@ -394,7 +395,7 @@ def test_threshold_with_agent_scope_needs_no_policy(fleet):
 
 def test_circuit_reacts_only_with_quorum_of_agents(fleet, tmp_path):
     open_on_errors(fleet, tmp_path, "q1")
-    circuit = Circuit(fleet, "q1", min_volume=50, open_duration="1m")
+    circuit = Circuit(fleet, "q1", settings={"min_volume": 50, "open_duration": "1m"})
     failing, second, *healthy = circuit.agents
     with Traffic([failing], [BAD]), Traffic(healthy, [GOOD]), \
             Traffic([second], [GOOD]) as second_traffic:
@@ -410,7 +411,7 @@ def test_circuit_reacts_only_with_quorum_of_agents(fleet, tmp_path):
 def test_zone_scoped_circuit_opens_only_in_failing_zone(fleet, tmp_path):
     open_on_errors(fleet, tmp_path, "z1")
     circuit = Circuit(fleet, "z1", zones=("a", "a", "b", "b", ""),
-                      min_volume=50, open_duration="1m", scope="zone")
+                      settings={"min_volume": 50, "open_duration": "1m"}, scope="zone")
     bad, good = circuit.agents[:2], circuit.agents[2:]
     with Traffic(bad, [BAD]), Traffic(good, [GOOD] * 4):
         wait_until(lambda: circuit.row().get("zones", {}).get("a", {}).get("state")
@@ -427,8 +428,8 @@ def test_zone_scoped_circuit_opens_only_in_failing_zone(fleet, tmp_path):
     text = fleet.leader().regent("explain", "circuit", circuit.key, "-v").out
     assert "zone a: open since " in text, text
     # Per-zone state is dropped when the scope is no longer zone.
-    put(fleet, "circuit", circuit.key, service="pay", window="10s",
-        settings={"trip_failures": 0})
+    put(fleet, "circuit", circuit.key, service="pay",
+        settings={"window": "10s", "trip_failures": 0})
     for agent in bad:
         wait_until(lambda a=agent: a.circuit("pay")["allow"], 30, "the agents allow calls")
 
@@ -486,8 +487,8 @@ class Callers:
 
 def test_observed_circuit_opens_without_denying(fleet, tmp_path):
     open_on_errors(fleet, tmp_path, "s1")
-    circuit = Circuit(fleet, "s1", zones=("",), min_volume=50, open_duration="1m",
-                      mode="observe")
+    circuit = Circuit(fleet, "s1", zones=("",), mode="observe",
+                      settings={"min_volume": 50, "open_duration": "1m"})
     agent = circuit.agents[0]
     wait_until(lambda: agent.circuit("pay"), 30, "the agent knows the circuit")
 
@@ -503,7 +504,7 @@ def test_observed_circuit_opens_without_denying(fleet, tmp_path):
 
 def test_ineffective_shedding_is_audited_and_explained(fleet, tmp_path):
     open_on_errors(fleet, tmp_path, "v1")
-    circuit = Circuit(fleet, "v1", min_volume=50, open_duration="1s")
+    circuit = Circuit(fleet, "v1", settings={"min_volume": 50, "open_duration": "1s"})
 
     def audit_entries():
         return [row for row in fleet.leader().regent_json("cluster", "audit", "list")
@@ -524,9 +525,10 @@ def test_ineffective_shedding_is_audited_and_explained(fleet, tmp_path):
 def test_half_open_circuit_limits_probes_under_load(fleet, tmp_path):
     permits = 6
     open_on_errors(fleet, tmp_path, "h1")
-    circuit = Circuit(fleet, "h1", min_volume=50, open_duration="1s",
-                      max_open_duration="2s", probes=permits,
-                      settings={"probe_successes": 4, "probe_timeout": "1m", "ramp_step_duration": 0,
+    circuit = Circuit(fleet, "h1",
+                      settings={"min_volume": 50, "open_duration": "1s", "max_open_duration": "2s",
+                                "probes": permits,
+                                "probe_successes": 4, "probe_timeout": "1m", "ramp_step_duration": 0,
                                 "jitter_percent": 0, "trip_failures": 0})
     # The circuit is open for only a second, so poll the counter instead of the state.
     with Traffic(circuit.agents, [BAD]):

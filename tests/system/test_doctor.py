@@ -122,11 +122,11 @@ def use_small_disk(process, size, spare_mib):
 
 @scenario
 def bad_query(fleet, c):
-    put_target(fleet, "query", queries={"depth": "sum(up"})
+    put_target(fleet, "query", metrics=[{"name": "depth", "query": "sum(up"}])
     wait_row(lambda: problems(c), region="query", cause="unclosed left paren", remedy="query")
     wait_check(c, "--region", "query", result="FAIL", summary="depth: .*unclosed left paren",
                cause=r"sum\(up", remedy="Correct the query")
-    put_target(fleet, "query", queries={"depth": "vector(42)"})
+    put_target(fleet, "query", metrics=[{"name": "depth", "query": "vector(42)"}])
     assert not any(matches(row, {"summary": "unclosed", "cause": "vector"})
                    for row in checks(c.regent("doctor", "--json", "--region", "query")))
     wait_check(c, "--region", "query", result="OK", summary="depth = 42 ")
@@ -158,11 +158,11 @@ def dead_exporter(fleet, c):
 def dead_exporter_behind_prometheus(fleet, c):
     """The job also has an unused port, which is always down and must not be blamed."""
     put_target(fleet, "prom", mode="observe", histogram='rq_seconds{job="pool"}',
-               queries={"jobs": "sum(jobs)"})
+               metrics=[{"name": "jobs", "query": "sum(jobs)"}])
     wait_check(c, "--region", "prom", result="OK", summary="jobs = 7 ")
     wait_check(c, "--region", "prom", result="OK", summary="request_rate = 0 ")
     typo = write(fleet.home, "typo.yaml", json.dumps({"targets": {"prom/shop/deployment/typo": {
-        "min": 1, "max": 2, "queries": {"jobs": "sum(jbos)"}}}}))
+        "min": 1, "max": 2, "metrics": [{"name": "jobs", "query": "sum(jbos)"}]}}}))
     wait_check(c, "-f", typo, summary="jbos matches no series of the last day$")
     fleet.exporter.status = 500
     wait_row(lambda: problems(c), type="metrics_lost", command="doctor --region prom")
@@ -436,8 +436,9 @@ def test_manifests_are_checked_without_being_applied(fleet, tmp_path):
     write(tmp_path, "targets.yaml", json.dumps({"targets": {key: {
         "min": 1, "max": 3, "actuator": {"agent": "nobody"},
         "metrics": [{"name": "secret", "query": "vector(7)", "server": "private",
-                     "per_replica": 1}],
-        "queries": {"good": "vector(8.1)", "empty": "nothing", "bad": "sum("}}}}))
+                     "per_replica": 1},
+                    {"name": "good", "query": "vector(8.1)"}, {"name": "empty", "query": "nothing"},
+                    {"name": "bad", "query": "sum("}]}}}))
     for result, summary in (("OK", "good = 8.1 "), ("WARN", "empty: .* no series"),
                             ("FAIL", "bad: .*parse error"), ("FAIL", "circuits.yaml.*servce"),
                             ("FAIL", "secret: no Prometheus server"), ("FAIL", "actuator nobody")):

@@ -164,8 +164,8 @@ def test_agent_that_misses_the_stop_changes_no_size(make_fleet):
 
 def test_all_calls_pass_and_forced_circuit_returns(fleet):
     forced = put(fleet, "circuit", "e4/shop/circuit/pay", service="pay", max_concurrency=1)
-    tripped = put(fleet, "circuit", "e4/shop/circuit/search", service="search", open_duration="10m",
-                  strategy="threshold")
+    tripped = put(fleet, "circuit", "e4/shop/circuit/search", service="search", strategy="threshold",
+                  settings={"open_duration": "10m"})
     agent = fleet.agent("e4", "e4", hook=())
     fleet.regent_json("circuit", "override", forced, "open")
 

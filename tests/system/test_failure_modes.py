@@ -20,8 +20,8 @@ def test_open_circuit_allows_calls_ten_seconds_after_its_open_time(make_fleet):
     fleet = make_fleet(0)
     c, agent = fleet.any(), fleet.agent("n1", "eu")
     c.regent_json("circuit", "put", PAY, "-", stdin=json.dumps({
-        "service": "pay", "strategy": "threshold", "open_duration": "10s",
-        "settings": {"trip_failures": 0}}))
+        "service": "pay", "strategy": "threshold",
+        "settings": {"open_duration": "10s", "trip_failures": 0}}))
 
     def is_open():
         agent.outcomes({"circuit": "pay", "ok": False, "count": 9})

@@ -315,7 +315,8 @@ def test_init_prefers_the_metrics_of_a_proxy(project):
                     m["error_rate"], m["mean_latency_ms"]) == pytest.approx((errors, mean_ms)))
     targets = yaml.safe_load((project / "targets.yaml").read_text())["targets"]
     assert not [key for key in targets if "docker" in key]
-    assert "haproxy_" in targets["local/shop/deployment/haproxied"]["queries"]["request_rate"]
+    assert any(entry["name"] == "request_rate" and "haproxy_" in entry["query"]
+               for entry in targets["local/shop/deployment/haproxied"]["metrics"])
 
 
 @needs_prometheus

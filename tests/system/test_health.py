@@ -44,9 +44,10 @@ def test_faults_are_named_until_they_are_fixed(make_fleet, tmp_path, request):
     put("typo", actuator={"agent": "n9"})
     put("labels", actuator={"labels": {"pool": "gpu"}})
     put("unset")
-    put("query", mode="observe", queries={"error_rate": "sum(errors"})
+    put("query", mode="observe", metrics=[{"name": "error_rate", "query": "sum(errors"}])
     fleet.agent("n3", "eu").observe(0)
-    put("zero", min=0, mode="observe", actuator={"agent": "n3"}, queries={"request_rate": "sum("})
+    put("zero", min=0, mode="observe", actuator={"agent": "n3"},
+        metrics=[{"name": "request_rate", "query": "sum("}])
     put("slow", mode="observe", slo={"p99_latency": "100ms"})
     c.regent_json("circuit", "put", "eu/shop/circuit/pay", "-",
                   stdin="service: pay\nmode: observe\nwindow: 10s\n")

@@ -299,7 +299,7 @@ class Platform:
 
     def put(self, agent_id, **spec):
         self.fleet.regent_json("target", "put", self.key, "-", stdin=json.dumps(
-            {"min": 1, "max": 50, "hook_ms": 3000, "actuator": {"agent": agent_id},
+            {"min": 1, "max": 50, "hook_timeout": "3s", "actuator": {"agent": agent_id},
              "settings": {"progress_deadline": "1s"}, **spec}))
 
     def set_size(self, size):
@@ -364,7 +364,7 @@ def test_fencing_token_increases_after_state_is_lost(make_fleet, tmp_path):
     for size in range(4, 30):  # The revisions of the move are far beyond the backup.
         platform.put("n2", min=3, max=size)
     # The former actuator reports that it has stopped, so its lease need not expire.
-    platform.put("n2", min=5, hook_ms=600000)
+    platform.put("n2", min=5, hook_timeout="10m")
     platform.wait_run("n2", 5)
     platform.put("n1", min=6)
     platform.wait_run("n1", 6)
@@ -401,7 +401,7 @@ def test_fencing_token_increases_after_a_clock_is_set_back(make_fleet, tmp_path)
 
     def scale_with_new_agent(size):
         before, agent = platform.tokens(), platform.agent(f"n{size}")
-        platform.put(agent.id, min=size, hook_ms=1000)
+        platform.put(agent.id, min=size, hook_timeout="1s")
         platform.wait_run(agent.id, size)
         assert platform.tokens()[-1] > max(before, default=0)
         agent.stop()

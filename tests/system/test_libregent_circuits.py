@@ -20,8 +20,8 @@ EXIT_DENIED = 75  # The exit code of circuit_exec when the circuit denies the ca
 KEY = "eu/shop/circuit/payments"
 # The window is short but fits min_volume calls, each of which is a process. One agent
 # is a quorum.
-SPEC = (f"service: payments\nwindow: {10 * SLOW:.0f}s\nmin_volume: 20\n"
-        "open_duration: 1s\nprobes: 3\n")
+SPEC = (f"service: payments\nsettings:\n  window: {10 * SLOW:.0f}s\n  min_volume: 20\n"
+        "  open_duration: 1s\n  probes: 3\n")
 
 
 @pytest.fixture(scope="module")
@@ -125,7 +125,7 @@ def test_hanging_calls_open_circuit(fleet, agent):
     """The calls never finish, so no failure is ever reported."""
     fleet.regent_json("circuit", "put", "eu/shop/circuit/hung", "-",
                       stdin=SPEC.replace("payments", "hung") +
-                      "settings: {slow_call_duration: 1s}\n")
+                      "  slow_call_duration: 1s\n")
     wait_until(lambda: agent.circuit("hung"), 30, "the agent knows the circuit")
     for _ in range(30):
         assert circuit_exec(agent, "true", circuit="hung").returncode == 0
@@ -168,7 +168,7 @@ def test_policy_admits_admin_through_open_circuit(fleet, agent):
                       stdin=SPEC.replace("payments", "mail")
                       .replace("open_duration: 1s", "open_duration: 5m") +
                       # After a fast trip, the admin's successful call would close it.
-                      "settings: {trip_failures: 0}\n")
+                      "  trip_failures: 0\n")
     wait_until(lambda: agent.circuit("mail"), 30, "the agent knows the circuit")
     fail_until_open(agent, "mail")
 

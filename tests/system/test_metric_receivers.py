@@ -36,7 +36,7 @@ def fleet_with_target(make_fleet, tmp_path):
     result = fleet.regent("bundle", "push", str(tmp_path), "--region", "eu")
     assert result.code == OK, result
     fleet.regent_json("target", "put", KEY, "-", stdin=json.dumps({
-        "min": 1, "max": 20, "replicas": 1, "gauges": {"depth": "sum"}}))
+        "min": 1, "max": 20, "replicas": 1, "metrics": [{"name": "depth", "aggregate": "sum"}]}))
     return fleet
 
 

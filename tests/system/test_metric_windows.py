@@ -186,7 +186,7 @@ def test_statsd_gauge_is_summed_across_agents(make_fleet, tmp_path):
     result = fleet.regent("bundle", "push", str(tmp_path), "--region", "eu")
     assert result.code == OK, result
     fleet.regent_json("target", "put", key, "-", stdin=json.dumps({
-        "min": 1, "max": 20, "replicas": 1, "gauges": {"depth": "sum"}}))
+        "min": 1, "max": 20, "replicas": 1, "metrics": [{"name": "depth", "aggregate": "sum"}]}))
     sizes = {}
     for name, size in (("s1", 30), ("s2", 12)):
         socket_path = str(tmp_path / (name + ".socket"))

@@ -86,8 +86,8 @@ def problem_types(fleet):
 
 def test_outage_is_one_incident_across_probes_leaders_and_lost_quorum(make_fleet, webhook):
     fleet = make_fleet(3)
-    key = put_circuit(fleet, "eu", strategy="threshold", min_volume=20, open_duration="500ms",
-                      max_open_duration="500ms", settings={"trip_failures": 0})
+    key = put_circuit(fleet, "eu", strategy="threshold", settings={
+        "min_volume": 20, "open_duration": "500ms", "max_open_duration": "500ms", "trip_failures": 0})
     agent = fleet.agent("n1", "eu")
     chat = webhook(fleet, "chat").add("--on", "circuit,rollout")
     ops = webhook(fleet, "ops").add("--on", "cluster")

@@ -241,7 +241,7 @@ def test_hung_plugin_is_killed_and_restarted(cloud):
     cloud.resize("web", 3)
     cloud.script(scale="hang")
     cloud.start()
-    cloud.put("web", min=5, hook_ms=int(1000 * SLOW))
+    cloud.put("web", min=5, hook_timeout=f"{int(1000 * SLOW)}ms")
     hung = wait_until(lambda: cloud.log("scale"), 60, "a run starts")[0]
     cloud.script()
     cloud.wait_size("web", 5)

@@ -64,9 +64,13 @@ def fleet(prometheus, tmp_path_factory):
         yield fleet
 
 
+def entries(queries):
+    return [{"name": name, "query": query} for name, query in queries.items()]
+
+
 def put_target(fleet, key, **queries):
     fleet.regent_json("target", "put", key, "-", stdin=json.dumps(
-        {"min": 1, "max": 20, "replicas": 2, "queries": queries}))
+        {"min": 1, "max": 20, "replicas": 2, "metrics": entries(queries)}))
     return key
 
 
@@ -125,7 +129,8 @@ def test_explain_summary_names_the_limit_on_every_member(fleet):
 
     def expect(wanted, pattern, low=1, high=6):
         fleet.regent_json("target", "put", key, "-", stdin=json.dumps({
-            "min": low, "max": high, "replicas": 4, "queries": {"queue_depth": f"vector({wanted}0)"},
+            "min": low, "max": high, "replicas": 4,
+            "metrics": [{"name": "queue_depth", "query": f"vector({wanted}0)"}],
             "settings": {"scale_down": {"stabilization": "20m"}}}))
         for controller in fleet.controllers.values():
             def text():
@@ -184,12 +189,12 @@ def test_invalid_promql_is_counted_as_failed(fleet):
 
 
 @pytest.mark.parametrize("queries", [
-    {"a b": "x"}, {"a": ""}, {"a": 3}, {"a": "x" * 4097}, [],
+    {"a b": "x"}, {"a": ""}, {"a": 3}, {"a": "x" * 4097},
     {f"q{i}": "x" for i in range(17)}])
 def test_invalid_queries_in_spec_are_rejected(fleet, queries):
     result = fleet.regent("target", "put", "q5/shop/deployment/w", "-",
                          stdin=json.dumps({"min": 1, "max": 2,
-                                           "queries": queries}))
+                                           "metrics": entries(queries)}))
     assert result.code == REFUSED, result
 
 

@@ -47,8 +47,8 @@ def shell_blocks(markdown):
     ("limits", "base/resource_limits.def", r"^LIMIT\((\w+),"),
     ("limits", "base/resource_quotas.def", r'^QUOTA\(\w+, "(\w+)"'),
     ("manifest", "opa/bundle/manifest.def", r"^(?:KEY|ENTRY)\((\w+), "),
-    ("target", "storage/state/spec.def", r'^(?:SPEC|CHOICE)\(TARGET, "(\w+)"'),
-    ("circuit", "storage/state/spec.def", r'^(?:SPEC|CHOICE)\(CIRCUIT, "(\w+)"'),
+    ("target", "api/row/spec_fields.h", r"^\tFIELD\((?!scope|each|zone|strategy|error_)(\w+),"),
+    ("circuit", "api/row/spec_fields.h", r"^\tFIELD\((mode|scope|each|zone|strategy|error_\w+),"),
     ("settings", "decision/settings/settings.def", r'^(?:TARGET|CIRCUIT)\w*\(\w+, "([\w.]+)"'),
     ("settings", "api/row/rollout_rules.def", r"^RULE\w*\((\w+),"),
     ("settings", "decision/scaling/guard.def", r"^GUARD\((\w+),"),
@@ -314,10 +314,10 @@ SPECS = [("target", {**TARGET, **more}) for more in [
     {"group": {"name": "db", "max": 0}}, {"group": {"name": "db", "max": 9, "weight": 0}},
     {"group": {"name": "db", "max": 9, "wieght": 1}},
     {"group": {"name": "db", "max": 9, "weight": 0.5}},
-    {"queries": {"depth": "sum(x)"}}, {"queries": {"depth": ""}},
-    {"queries": {"a b": "sum(x)"}}, {"gauges": {"depth": "sum"}},
-    {"gauges": {"depth": "mean"}}, {"gauges": {"cpu_avg": "sum"}},
-    {"gauges": {f"g{i}": "sum" for i in range(9)}}, {"labels": {"a": "b"}},
+    *({"metrics": [{"name": "depth", **more}]} for more in [
+        {"query": "sum(x)"}, {"query": ""}, {"name": "a b"}, {"aggregate": "sum"}, {"inverse": True},
+        {"aggregate": "mean"}, {"aggregate": "sum", "query": "x"}, {"inverse": 1}]),
+    {"metrics": [{"name": f"g{i}"} for i in range(41)]}, {"labels": {"a": "b"}},
     {"labels": {"a": 1}}, {"agents": ["a"]}, {"agents": [1]},
     {"metrics": [{"resource": "cpu", "utilization": 70}, {"name": "lag", "value": 0.5},
                  {"name": "depth", "query": "sum(x)", "per_replica": 100}]},
@@ -327,7 +327,8 @@ SPECS = [("target", {**TARGET, **more}) for more in [
     {"slo": {"p99_latency": "500ms", "budget": "0.1%"}}, {"slo": {"p99_latency": 500}},
     {"slo": {"p99_latency": "500ms", "budget": 1}}, {"slo": {"budget": "1%"}},
     {"parameters": {"tier": [1, {"a": None}]}}, {"parameters": []}, {"slo": None},
-    {"hook_ms": 99}, {"settings": {"scale_down": {"stabilization": "1m"}}},
+    {"hook_timeout": 5000}, {"hook_timeout": "5s"},
+    {"settings": {"scale_down": {"stabilization": "1m"}}},
     {"settings": {"down_window": 60}}, {"settings": {"emulate": "speed"}},
     {"paused": True}, {"paused": "true"}, {"paused": False}, {"paused": {}}, {"paused": 3},
     *({"paused": {"replicas": n}} for n in (0, -1, 100001)),
@@ -346,7 +347,8 @@ SPECS = [("target", {**TARGET, **more}) for more in [
     {"mode": "shadow"}, {"mode": "observe"}, {"service": "a b"}, {"service": ""},
     {"timeout": "1.5s"}, {"timeout": 5}, {"timeout": "5"},
     *({"retries": {"max": 1, "backoff": backoff}} for backoff in (0, 5, "5ms")),
-    {"min_volume": 0}, {"probes": 10}, {"settings": {"slow_call_duration": "100ms"}},
+    {"probes": 10}, {"strategy": "threshold"}, {"error_percent": 0},
+    {"settings": {"strategy": "threshold"}}, {"settings": {"slow_call_duration": "100ms"}},
     {"settings": {"slow_call_duration": 5}}, {"settings": {"scale_down": {"stabilization": "1s"}}}, {"min": 1},
 ]] + [("circuit", {})]
 
@@ -423,7 +425,7 @@ def test_push_reports_misspelled_input_fields(dev, tmp_path):
 
 
 def test_check_with_region_knows_its_gauges_and_queries(dev, tmp_path):
-    spec = {**TARGET, "gauges": {"p99_latency": "max"}, "queries": {"depth": "sum(x)"}}
+    spec = {**TARGET, "metrics": [{"name": "p99_latency"}, {"name": "depth", "query": "sum(x)"}]}
     assert dev.regent("target", "put", "xx/shop/deployment/web", "-",
                       stdin=json.dumps(spec)).code == OK
 

@@ -83,7 +83,7 @@ policy_check_rows() {
 	start_regent
 	push_policy "$top/tests/bench/request_policy.rego"
 	for name in quick endless; do
-		echo "{\"service\": \"$name\", \"window\": \"10s\", \"open_duration\": \"5m\"}" |
+		echo "{\"service\": \"$name\", \"settings\": {\"window\": \"10s\", \"open_duration\": \"5m\"}}" |
 			./regent circuit put "eu/shop/circuit/$name" - \
 				--socket "$(leader_socket)" >/dev/null || fail "cannot create the circuit"
 	done

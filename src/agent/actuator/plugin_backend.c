@@ -43,27 +43,19 @@ struct plugin_target {
 	struct plugin_call *call; /* The scale run. */
 };
 
-static struct str
-actuator_field(const struct row_target *row, const char *name)
-{
-	return wire_str_or(row->spec.actuator.raw, name, STR(""));
-}
-
 /* Returns PLUGIN/RESOURCE. */
 static const char *
 resource_id(struct arena *arena, const struct row_target *row)
 {
-	struct str plugin = actuator_field(row, "plugin");
-	struct str resource = actuator_field(row, "resource");
-
-	return arena_printf(arena, STR_FMT "/" STR_FMT, STR_ARG(plugin), STR_ARG(resource));
+	return arena_printf(arena, STR_FMT "/" STR_FMT, STR_ARG(row->spec.actuator.plugin),
+	    STR_ARG(row->spec.actuator.resource));
 }
 
 static bool
 accepts(const struct managed_target *target, const struct row_target *row)
 {
 	UNUSED(target);
-	return actuator_field(row, "plugin").len != 0;
+	return row->spec.actuator.plugin.len != 0;
 }
 
 /* Derives the problem and the takeover from the row and the last observation. */
@@ -278,7 +270,7 @@ collect_claims(void *data)
 		struct str id;
 
 		if (!accepts(NULL, row) || !target_row_enforces(row) ||
-		    plugins_find(actuator->plugins, actuator_field(row, "plugin"), key, row,
+		    plugins_find(actuator->plugins, row->spec.actuator.plugin, key, row,
 			&plugin, NULL) != OK)
 			continue;
 		id = str_from_c(resource_id(shared->arena, row));
@@ -323,7 +315,7 @@ refresh(struct managed_target *target, const struct row_target *row)
 {
 	struct plugin_shared *shared = target->shared;
 	struct plugin_target *state = target->state;
-	struct str name = actuator_field(row, "plugin");
+	struct str name = row->spec.actuator.plugin;
 	const char *id = resource_id(shared->arena, row);
 	struct plugin *plugin = NULL;
 	struct diag diag = { 0 };

@@ -295,10 +295,9 @@ unsigned
 reconciler_timeout_ms(const struct managed_target *target)
 {
 	uint64_t ms = target->actuator->runtime->config->hook_ms;
-	uint64_t spec_ms = target_row(target)->spec.hook_ms;
+	uint64_t spec_ms = row_target_hook_ms(&target_row(target)->spec, ms);
 
-	if (spec_ms != 0)
-		ms = MIN(ms, spec_ms);
+	ms = MIN(ms, spec_ms);
 	return (unsigned)MIN(ms,
 	    target->hold_ms - MIN(target->hold_ms, (uint64_t)WIRE_LEASE_GIVE_UP_MS));
 }

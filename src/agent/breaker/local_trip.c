@@ -226,7 +226,7 @@ local_trip_add_outcome(struct breakers *breakers, struct str key,
 	/* A dependency that asks for less load is not dead, and needs a limit instead. A probe
 	 * has used up the only permit, however, so it must fail for another one to follow. */
 	if (local->trip.breaker.state != ROW_HALF_OPEN && (outcome->overload ||
-	    (local->settings.strategy == BREAKER_ADAPTIVE &&
+	    (local->settings.strategy == ROW_ADAPTIVE &&
 	    concurrency_explains(breakers, key, outcome))))
 		return;
 	/* A call that began before the probe or the recovery is no evidence against it. */

@@ -55,7 +55,7 @@ set_limit(struct resource *r, const struct wire_target_health *health)
 
 	cause_clear(&r->limit);
 	if (row->desired == row->spec.max && health->proposed > row->spec.max)
-		cause_set(&r->limit, "MaxReplicas", "the policy proposes more than maxReplicas");
+		cause_set(&r->limit, "MaxReplicas", "the policy proposes more than max");
 	for (size_t i = 0; i < ARRAY_LEN(guards); i++)
 		if (str_eq_c(health->guard, guards[i][0]))
 			cause_set(&r->limit, guards[i][1], "%s", guards[i][2]);

@@ -33,7 +33,7 @@ struct source {
 	struct polled_target *target;
 	char *name;
 	bool in_spec;
-	bool only_counts_calls; /* It is a scrape without a target value. */
+	bool only_counts_calls; /* It is a scrape of request_rate without a goal. */
 	bool needs_pods; /* It is per pod, or is multiplied by the ready pods. */
 	char *container, *metric, *selector, *api_version, *kind, *path;
 	char *object; /* The name of the Kubernetes object, or of the plugin. */

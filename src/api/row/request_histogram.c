@@ -61,7 +61,7 @@ request_histogram_parse(struct str selector, struct request_histogram *ret, stru
 {
 	if (selector.len != 0 && selector.len <= REQUEST_HISTOGRAM_MAX && parse(selector, ret))
 		return OK;
-	return err_set(diag, ERR_INVAL, "histogram: expected a selector of up to %d bytes, such "
+	return err_set(diag, ERR_INVAL, "expected a selector of up to %d bytes, such "
 	    "as http_request_duration_seconds{job=\"checkout\"}, with an optional range such "
 	    "as [2m]", REQUEST_HISTOGRAM_MAX);
 }

@@ -7,7 +7,7 @@
  * only in KIND.def, which also feeds the manual. Policy input documents and
  * test scenarios are decoded in this way too.
  *
- * Each KIND.def lists the fields of one kind:
+ * Specs have their fields in spec_fields.h. Each KIND.def lists those of another kind:
  *
  *   TEXT(name, help)              struct str; "" if absent
  *   COUNT(name, fallback, help)   uint64_t
@@ -27,6 +27,7 @@
  * thread-safe. */
 #pragma once
 
+#include "api/row/spec_fields.h"
 #include "value/value.h"
 
 enum { SCALE_REPLICAS_MAX = 100000 }; /* the largest count in a spec, decision or observation */
@@ -45,6 +46,8 @@ enum { SCALE_REPLICAS_MAX = 100000 }; /* the largest count in a spec, decision o
 	X(FLEET, "fleet") X(ZONE, "zone") X(AGENT, "agent")
 #define ROW_ENFORCEMENTS(X) /* enforcement modes */ \
 	X(ENFORCE, "enforce") X(OBSERVE, "observe")
+#define ROW_STRATEGIES(X) /* breaker strategies */ \
+	X(ADAPTIVE, "adaptive") X(THRESHOLD, "threshold")
 #define ROW_OVERRIDE_KINDS(X) /* kinds of target override */ \
 	X(OVERRIDE_PAUSE, "pause") X(OVERRIDE_SET, "set")
 #define ROW_SIZES(X) /* what a target's desired count is based on */ \
@@ -69,7 +72,7 @@ enum { SCALE_REPLICAS_MAX = 100000 }; /* the largest count in a spec, decision o
 	W(object, ROW_OBJECTS) W(state, ROW_STATES) W(mode, ROW_MODES) W(scope, ROW_SCOPES) \
 	W(enforcement, ROW_ENFORCEMENTS) W(override_kind, ROW_OVERRIDE_KINDS) \
 	W(role, ROW_ROLES) W(step, ROW_STEPS) W(phase, ROW_PHASES) W(size, ROW_SIZES) \
-	W(verdict, ROW_VERDICTS)
+	W(verdict, ROW_VERDICTS) W(strategy, ROW_STRATEGIES)
 
 #define ROW_IDENT(ident, text) ROW_##ident,
 #define ROW_DEFINE_ENUM(list, LIST) enum row_##list{ LIST(ROW_IDENT) };
@@ -100,8 +103,6 @@ row_text(struct str text)
 }
 /* Parses the stored name of an enum value. Returns false if the name is unknown. */
 bool row_enum_parse(enum row_enum_id list, struct str text, int *ret);
-
-enum { ROW_GROUP_WEIGHT_MAX = 1000000 }; /* Units of a group per replica. */
 
 /* Row kinds */
 
@@ -245,6 +246,9 @@ enum row_size row_target_size(const struct row_target *target);
 /* Returns the lease of a target; its agent is empty if nobody holds it. The lease of a
  * named actuator follows from the spec, so that it costs no write. */
 struct row_lease row_target_lease(const struct row_target *target);
+
+/* Returns a target's `hook_timeout` in milliseconds, or `fallback` if it has none. */
+uint64_t row_target_hook_ms(const struct row_target_spec *spec, uint64_t fallback);
 
 /* Returns true if both are maps, and `labels` has every entry of `selector`. */
 bool row_labels_match(struct value selector, struct value labels);

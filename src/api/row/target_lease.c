@@ -1,6 +1,15 @@
 /* Determines who holds a target's lease, however its actuator is selected, and who may. */
-#include "api/row/row.h"
+#include "api/row/spec.h"
 #include "api/wire/wire.h"
+#include "base/clock.h"
+
+uint64_t
+row_target_hook_ms(const struct row_target_spec *spec, uint64_t fallback)
+{
+	int64_t ms = spec_duration(spec->hook_timeout, NS_PER_MS);
+
+	return ms == 0 ? fallback : (uint64_t)ms;
+}
 
 struct row_lease
 row_target_lease(const struct row_target *target)
@@ -11,8 +20,7 @@ row_target_lease(const struct row_target *target)
 		return target->lease;
 	return (struct row_lease){ .known = spec->actuator.agent.len != 0,
 		.raw = VALUE_UNDEF, .agent = spec->actuator.agent, .token = target->fence,
-		.hold_ms = WIRE_LEASE_GIVE_UP_MS +
-		    (spec->hook_ms == 0 ? WIRE_LEASE_HOOK_MS : spec->hook_ms) };
+		.hold_ms = WIRE_LEASE_GIVE_UP_MS + row_target_hook_ms(spec, WIRE_LEASE_HOOK_MS) };
 }
 
 bool

@@ -112,7 +112,7 @@ MUST_CHECK enum err wire_decode(struct arena *arena, struct str bytes,
 enum {
 	WIRE_LEASE_GIVE_UP_MS = 5000,
 	WIRE_LEASE_SLACK_MS = 3000,
-	WIRE_LEASE_HOOK_MS = 30000, /* the hook timeout of a target without `hook_ms` */
+	WIRE_LEASE_HOOK_MS = 30000, /* default of a target's `hook_timeout` */
 	/* The limits of one message, and of the leases that an agent wins by its labels. */
 	WIRE_LEASES_MAX = 5000,
 	WIRE_LEASE_KEY_BYTES_MAX = 640 << 10, /* all keys together */

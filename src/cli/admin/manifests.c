@@ -122,15 +122,6 @@ remove_field(struct arena *arena, struct value spec, struct str name)
 	return value_object_sorted(pairs, n);
 }
 
-static enum err
-check_spec(enum row_object kind, struct value spec, struct diag *diag)
-{
-	enum err e = kind == ROW_CIRCUIT ? state_check_circuit(spec, diag) :
-					   state_check_target(spec, diag);
-
-	return e == OK ? pipeline_check_spec(kind, spec, diag) : e;
-}
-
 /* Reports every invalid field of a spec. Validation stops at the first error,
  * so the offending field is removed and the rest is validated again. The loop
  * ends at an error that names no remaining field, which the removal may have
@@ -147,7 +138,7 @@ check_fields(struct file_ctx *ctx, const struct manifest_object *parsed,
 		struct str name;
 		size_t n = 2;
 
-		if (check_spec(parsed->kind, spec, &diag) == OK)
+		if (pipeline_check_spec(parsed->kind, spec, &diag) == OK)
 			return;
 		name = field_in_error(spec, str_from_c(diag.text));
 		if (name.p == NULL && reported)

@@ -89,9 +89,12 @@ is_windowed(const struct summary *s, struct str name, struct value source)
 {
 	struct row_target_spec spec = { .metrics = show_value_at(s->now.input, "spec.metrics") };
 
-	return scaling_spec_entry(&spec, name).from == METRIC_FROM_AGENTS &&
-	    !value_eq(source, value_string_c(metric_traits[METRIC_FROM_QUERY].label)) &&
-	    !value_eq(source, value_string_c(metric_traits[METRIC_FROM_RESOURCE].label));
+	/* Agents also scrape for the windows, so that label needs the spec's entry. */
+	for (unsigned from = 0; from < METRIC_FROM__COUNT; from++)
+		if (from != METRIC_FROM_AGENTS && from != METRIC_FROM_SCRAPE &&
+		    value_eq(source, value_string_c(metric_traits[from].label)))
+			return false;
+	return scaling_spec_entry(&spec, name).from == METRIC_FROM_AGENTS;
 }
 
 /* Appends a metric's source and age, such as " (promql, 4s ago)". */

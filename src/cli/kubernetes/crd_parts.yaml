@@ -9,8 +9,8 @@
   columns:
   - {name: Kind, type: string, priority: 1, jsonPath: .spec.scaleTargetRef.kind}
   - {name: Workload, type: string, jsonPath: .spec.scaleTargetRef.name}
-  - {name: Min, type: integer, jsonPath: .spec.minReplicas}
-  - {name: Max, type: integer, jsonPath: .spec.maxReplicas}
+  - {name: Min, type: integer, jsonPath: .spec.min}
+  - {name: Max, type: integer, jsonPath: .spec.max}
   - {name: Current, type: integer, jsonPath: .status.currentReplicas}
   - {name: Desired, type: integer, jsonPath: .status.desiredReplicas}
   - &mode {name: Mode, type: string, jsonPath: .spec.mode}
@@ -19,9 +19,9 @@
   - &reason {name: Reason, type: string, jsonPath: .status.reason}
   spec:
     description: the workload, and how to scale it
-    required: [scaleTargetRef, maxReplicas]
+    required: [scaleTargetRef, max]
     x-kubernetes-validations:
-    - {rule: self.minReplicas <= self.maxReplicas, message: minReplicas must not exceed maxReplicas}
+    - {rule: self.min <= self.max, message: min must not exceed max}
     properties:
       scaleTargetRef:
         type: object
@@ -32,13 +32,11 @@
           apiVersion: {type: string, description: API version of the workload, default: apps/v1, maxLength: 317}
           kind: {type: string, description: kind of the workload, default: Deployment, maxLength: 63, pattern: '^[A-Za-z][-A-Za-z0-9]*$'}
           name: &name {type: string, description: name of the object, maxLength: 253, pattern: &name_pattern '^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$'}
-      minReplicas: {default: 1}
-      mode: {default: Enforce, description: Enforce applies decisions; Observe only records them}
+      min: {default: 1}
+      mode: {default: enforce}
       dependsOn:
         description: names of the Circuits in this namespace that the workload depends on
         items: {maxLength: 253, pattern: *name_pattern}
-      metrics:
-        description: metrics to track; the one that needs the most replicas decides
   status:
     <<: &common_status
       observedGeneration: &generation {type: integer, format: int64, description: generation of the spec that this describes}
@@ -79,7 +77,7 @@
   spec:
     description: the service, and when to stop calling it
     properties:
-      mode: {default: Enforce, description: Enforce denies calls; Observe only records decisions}
+      mode: {default: enforce}
   status:
     <<: *common_status
     key: *key

@@ -1,7 +1,7 @@
 /* regent cluster crds: generates the CustomResourceDefinitions. The JSON Schemas of target and
  * circuit specs are reduced to the structural schemas that Kubernetes requires, and
  * merged with crd_parts.yaml. All input is compiled in, and therefore trusted. */
-#include "api/row/metric_entry.h"
+#include "api/row/scaling_spec.h"
 #include "cli/core/command.h"
 #include "api/wire/wire.h"
 #include "cli/kubernetes/yaml_output.h"
@@ -10,11 +10,7 @@
 #include "value/duration.h"
 #include "value/yaml/yaml.h"
 
-/* How the names of an object's fields are converted. */
-enum naming { NAMING_TOP_LEVEL, NAMING_NESTED, NAMING_VERBATIM };
-
-static struct value structural(struct arena *arena, struct value schema,
-    enum naming naming);
+static struct value structural(struct arena *arena, struct value schema);
 
 static struct value
 with(struct arena *arena, struct value object, const char *key, struct value v)
@@ -29,23 +25,9 @@ list_of(struct arena *arena, struct value item)
 }
 
 static struct value
-field_name(struct arena *arena, struct value name, enum naming naming)
+field_name(struct arena *arena, struct value name)
 {
-	return naming == NAMING_VERBATIM ? name : value_string(custom_resource_field_name(
-	    arena, value_str(name), naming == NAMING_TOP_LEVEL));
-}
-
-/* Returns the schema of `mode` with the values that a custom resource uses. */
-static struct value
-mode_schema(struct arena *arena, struct value schema)
-{
-	struct value modes = wire_get(schema, "enum");
-	struct value *items = arena_array(arena, modes.len, sizeof(*items));
-
-	for (uint32_t i = 0; i < modes.len; i++)
-		items[i] = wire_get(custom_resource_from_spec(arena,
-		    OBJECT(arena, { "mode", modes.items[i] })), "mode");
-	return with(arena, schema, "enum", value_array(items, modes.len));
+	return value_string(custom_resource_field_name(arena, value_str(name)));
 }
 
 /* Lists the fields of a metric that have `role` and that one of `sources` allows: as
@@ -55,8 +37,8 @@ metric_field_list(struct arena *arena, unsigned role, unsigned sources, bool cel
 {
 	const char *list = "";
 
-	for (const struct metric_field *f = metric_fields; f->name != NULL; f++) {
-		struct str name = custom_resource_field_name(arena, str_from_c(f->name), false);
+	for (const struct spec_field *f = spec_metric_fields; f->name != NULL; f++) {
+		struct str name = custom_resource_field_name(arena, str_from_c(f->name));
 
 		if (f->role == role && (f->sources & sources) != 0)
 			list = arena_printf(arena, cel ? "%s%shas(self." STR_FMT ")" :
@@ -70,17 +52,17 @@ metric_field_list(struct arena *arena, unsigned role, unsigned sources, bool cel
 
 /* Returns the rule that ties a field of a metric to the sources that allow it. */
 static struct value
-metric_field_rule(struct arena *arena, const struct metric_field *field)
+metric_field_rule(struct arena *arena, const struct spec_field *field)
 {
-	struct str name = custom_resource_field_name(arena, str_from_c(field->name), false);
+	struct str name = custom_resource_field_name(arena, str_from_c(field->name));
 	bool needs_source = (field->sources & 1u << METRIC_FROM_AGENTS) == 0;
 	unsigned sources = needs_source ? field->sources : ~field->sources;
 
 	return RULE(arena_printf(arena, "!has(self." STR_FMT ") || %s %s 0", STR_ARG(name),
-	    metric_field_list(arena, METRIC_ROLE_SOURCE, sources, true),
+	    metric_field_list(arena, SPEC_SOURCE, sources, true),
 	    needs_source ? ">" : "=="), STR_FMT " is %s with: %s", STR_ARG(name),
 	    needs_source ? "only valid" : "not valid",
-	    metric_field_list(arena, METRIC_ROLE_SOURCE, sources, false));
+	    metric_field_list(arena, SPEC_SOURCE, sources, false));
 }
 
 /* Returns the schema of `metrics` with CEL rules, whose errors are clearer than those
@@ -92,38 +74,30 @@ metrics_schema(struct arena *arena, struct value schema)
 
 	avec_push(arena, &rules, RULE("has(self.resource) != has(self.name)",
 	    "specify either resource or name"));
-	avec_push(arena, &rules, RULE(arena_printf(arena, "%s <= 1",
-	    metric_field_list(arena, METRIC_ROLE_SOURCE, ~0u, true)), "specify at most one of: %s",
-	    metric_field_list(arena, METRIC_ROLE_SOURCE, ~0u, false)));
-	avec_push(arena, &rules, RULE(arena_printf(arena, "%s == 1 || "
-	    "has(self.scrape) && has(self.name) && self.name == \"request_rate\"",
-	    metric_field_list(arena, METRIC_ROLE_TARGET, ~0u, true)), "specify exactly one of: %s",
-	    metric_field_list(arena, METRIC_ROLE_TARGET, ~0u, false)));
-	for (const struct metric_field *f = metric_fields; f->name != NULL; f++)
-		if (f->sources != 0 &&
-		    (f->role == METRIC_ROLE_OPTIONAL || f->role == METRIC_ROLE_TARGET))
+	for (unsigned role = SPEC_SOURCE; role <= SPEC_GOAL; role++)
+		avec_push(arena, &rules, RULE(arena_printf(arena, "%s <= 1",
+		    metric_field_list(arena, role, ~0u, true)), "specify at most one of: %s",
+		    metric_field_list(arena, role, ~0u, false)));
+	for (const struct spec_field *f = spec_metric_fields; f->name != NULL; f++)
+		if (f->sources != 0 && f->role != SPEC_SOURCE)
 			avec_push(arena, &rules, metric_field_rule(arena, f));
 	return value_merge(arena, schema, value_nest(arena,
 	    STR("items/x-kubernetes-validations"), value_array(rules.items, rules.n)));
 }
 
 static struct value
-structural_properties(struct arena *arena, struct value properties, enum naming naming)
+structural_properties(struct arena *arena, struct value properties)
 {
 	struct value result = value_object_from(NULL, 0);
 
 	for (uint32_t i = 0; i < properties.len; i++) {
-		struct value name = field_name(arena, properties.pairs[i].key, naming);
-		bool verbatim = naming == NAMING_VERBATIM ||
-		    custom_resource_field_is_verbatim(value_str(name));
-		struct value schema = structural(arena, properties.pairs[i].val,
-		    verbatim ? NAMING_VERBATIM : NAMING_NESTED);
+		struct value name = field_name(arena, properties.pairs[i].key);
+		struct value schema = structural(arena, properties.pairs[i].val);
 
-		if (naming == NAMING_TOP_LEVEL && str_eq_c(value_str(name), "mode"))
-			schema = mode_schema(arena, schema);
-		if (naming == NAMING_TOP_LEVEL && str_eq_c(value_str(name), "metrics"))
+		if (str_eq_c(value_str(name), "metrics"))
 			schema = metrics_schema(arena, schema);
-		if (name.len != 0)
+		/* The agent that syncs a resource also scales it. */
+		if (!str_eq_c(value_str(name), "actuator"))
 			result = value_object_with(arena, result, name, schema);
 	}
 	return result;
@@ -159,7 +133,7 @@ structural_constraints(struct arena *arena, struct value schema)
 }
 
 static struct value
-structural(struct arena *arena, struct value schema, enum naming naming)
+structural(struct arena *arena, struct value schema)
 {
 	const char *const any_value = "x-kubernetes-preserve-unknown-fields";
 	struct value result = structural_constraints(arena, schema);
@@ -180,18 +154,18 @@ structural(struct arena *arena, struct value schema, enum naming naming)
 		return OBJECT(arena, { "description", wire_get(result, "description") },
 		    { any_value, value_bool(true) });
 	for (uint32_t i = 0; i < required.len; i++)
-		names[i] = field_name(arena, required.items[i], naming);
+		names[i] = field_name(arena, required.items[i]);
 	if (required.len != 0)
 		result = with(arena, result, "required", value_array(names, required.len));
 	if (str_eq_c(value_str(type), "array"))
 		return with(arena, result, "items",
-		    structural(arena, wire_get(schema, "items"), naming));
+		    structural(arena, wire_get(schema, "items")));
 	if (value_defined(properties))
 		return with(arena, result, "properties",
-		    structural_properties(arena, properties, naming));
+		    structural_properties(arena, properties));
 	if (values.tag == VALUE_OBJECT)
 		return with(arena, result, "additionalProperties",
-		    structural(arena, values, naming));
+		    structural(arena, values));
 	return str_eq_c(value_str(type), "object") ?
 	    with(arena, result, any_value, value_bool(true)) : result;
 }
@@ -207,8 +181,7 @@ resource_schema(struct arena *arena, struct value parts)
 	    { "properties", wire_get(parts, "status") });
 
 	if (value_defined(generated))
-		spec = value_merge(arena, spec, structural(arena, generated,
-		    NAMING_TOP_LEVEL));
+		spec = value_merge(arena, spec, structural(arena, generated));
 	return OBJECT(arena, { "type", object },
 	    { "description", wire_get(parts, "description") },
 	    { "required", list_of(arena, value_string_c("spec")) },

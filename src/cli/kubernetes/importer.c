@@ -54,12 +54,9 @@ static const struct source_kind {
 static const struct result_kind {
 	const char *kind, *section;
 	enum row_object row;
-	enum err (*check)(struct value spec, struct diag *diag);
 } result_kinds[] = {
-	[CUSTOM_RESOURCE_TARGET] = { "ScalingTarget", "targets", ROW_TARGET,
-	    state_check_target },
-	[CUSTOM_RESOURCE_CIRCUIT] = { "Circuit", "circuits", ROW_CIRCUIT,
-	    state_check_circuit },
+	[CUSTOM_RESOURCE_TARGET] = { "ScalingTarget", "targets", ROW_TARGET },
+	[CUSTOM_RESOURCE_CIRCUIT] = { "Circuit", "circuits", ROW_CIRCUIT },
 };
 
 struct run {
@@ -226,7 +223,6 @@ resource_check(struct run *run, struct item *item)
 		value_nest(arena, STR("agent"), value_string_c(importer->agent)), &item->key,
 		&item->spec, &diag) != OK ||
 	    state_object_key(item->key, kind->row, &parts, &diag) != OK ||
-	    kind->check(item->spec, &diag) != OK ||
 	    pipeline_check_spec(kind->row, item->spec, &diag) != OK)
 		source_reject(spec, "%s", diag.text);
 	else if (map_has(&run->origins, item->key))

@@ -150,7 +150,7 @@ translation_add_metric(struct translation *t, struct metric_draft *draft)
 		return;
 	}
 	if (!translation_failed_since(t, draft->first_note) &&
-	    metric_entry_check(entry, "cannot be translated", &diag) != OK)
+	    spec_check_metric(entry, "cannot be translated", &diag) != OK)
 		source_reject(draft->origin, "%s", diag.text);
 	if (translation_failed_since(t, draft->first_note)) {
 		draft_drop_source(t, draft, name);

@@ -6,7 +6,7 @@
 #include "cli/kubernetes/source_field.h"
 #include "value/duration.h"
 
-enum { TRANSLATION_REPLICAS_MAX = 100000 }; /* as in storage/state/spec.def */
+enum { TRANSLATION_REPLICAS_MAX = 100000 }; /* as in api/row/scaling_spec.h */
 
 struct translation {
 	struct arena *arena;

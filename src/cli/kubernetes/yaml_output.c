@@ -13,7 +13,7 @@ enum { FLOW_BYTES_MAX = 72, COMMENT_COLUMNS = 100 };
 /* These keys come first, and the others follow in alphabetical order. */
 static const char *const leading_keys[] = { "apiVersion", "kind", "metadata", "name",
 	"namespace", "type", "description", "scaleTargetRef", "service", "mode",
-	"minReplicas", "maxReplicas", "min", "max", "resource", "container", "pods",
+	"min", "max", "resource", "container", "pods",
 	"object", "external", "query" };
 
 static size_t

@@ -1,123 +1,46 @@
-/* Generates the JSON Schema (draft 7) of target and circuit specs from spec.def, the
- * table that controllers validate against. Constraints between fields, such as
- * min <= max, cannot be expressed and are left out. */
-#include <assert.h>
+/* Generates the JSON Schema (draft 7) of target and circuit specs from the table that
+ * controllers validate against. Most constraints between fields, such as min <= max, cannot be
+ * expressed and are left out. */
+#include <math.h>
 
 #include "cli/manual/topics.h"
 #include "api/row/call_settings.h"
-#include "api/row/metric_entry.h"
+#include "api/row/scaling_spec.h"
 #include "decision/pipeline/pipeline.h"
 #include "value/duration.h"
 
 /* The pattern must match NAME_ID in base/name_kinds.def. */
-#define NAME_PATTERN "\"pattern\": \"^[-A-Za-z0-9_.]{1,63}$\""
+#define NAME "[-A-Za-z0-9_.]{1,63}"
+#define STRING "\"type\": \"string\""
 #define MAP_OF "\"type\": \"object\", \"additionalProperties\": "
 
-#define STRING_UP_TO(bytes) "\"type\": \"string\", \"minLength\": 1, \"maxLength\": " #bytes
-#define QUERY "{" STRING_UP_TO(4096) "}"
-static_assert(SPEC_QUERY_MAX == 4096 && SPEC_TEXT_MAX == 1024 &&
-    SPEC_UTILIZATION_MAX == 10000, "the schema states these limits");
-
-enum type {
-	INT, TEXT, NAME, TEXTS, KEYS, LABELS, QUERIES, GAUGES, ACTUATOR, GROUP, MAP,
-	METRICS, SLO, PARAMETERS, PAUSED, CALL
-};
-
-/* Schema text for each field type: the part before the upper limit, the keyword of
- * that limit, and the closing text. */
+/* The keywords of each type, and those for a field's `min` and `max`. */
 static const struct {
-	const char *text, *max_keyword, *end;
+	const char *text, *min, *max;
 } types[] = {
-	[INT] = { "\"type\": \"integer\"", "maximum", "" },
-	[TEXT] = { "\"type\": \"string\"", NULL, "" },
-	[NAME] = { "\"type\": \"string\", " NAME_PATTERN, NULL, "" },
-	[KEYS] = { "\"type\": \"array\", \"items\": {\"type\": \"string\", "
-	    "\"pattern\": \"^([-A-Za-z0-9_.]{1,63}/){2}circuit/[-A-Za-z0-9_.]"
-	    "{1,63}$\"}", "maxItems", "" },
-	[TEXTS] = { "\"type\": \"array\", \"items\": {\"type\": \"string\"}",
-	    "maxItems", "" },
-	[LABELS] = { MAP_OF "{\"type\": \"string\"}", "maxProperties", "" },
-	[QUERIES] = { MAP_OF QUERY ", \"propertyNames\": {" NAME_PATTERN "}",
-	    "maxProperties", "" },
-	[GAUGES] = { MAP_OF "{\"enum\": [\"sum\", \"max\", \"last\"]}, "
-	    "\"propertyNames\": {" NAME_PATTERN ", \"not\": {\"enum\": ["
-#define METRIC(name) "\"" name "\", "
-#include "api/row/builtin_metrics.def"
-	    "\"\"]}}", "maxProperties", "" },
-	[ACTUATOR] = { MAP_OF "false, \"oneOf\": [{\"required\": [\"agent\"]}, {\"required\": "
-	    "[\"labels\"]}], \"anyOf\": [{\"required\": [\"plugin\", \"resource\"]}, "
-	    "{\"maxProperties\": 1}], \"properties\": {\"plugin\": {\"type\": \"string\", "
-	    NAME_PATTERN "}, \"resource\": {" STRING_UP_TO(512) "}, \"agent\": {\"type\": "
-	    "\"string\", " NAME_PATTERN "}, \"labels\": {" MAP_OF "{\"type\": "
-	    "\"string\"}, \"minProperties\": 1", "maxProperties", "}}" },
-	[GROUP] = { MAP_OF "false, \"required\": [\"name\", \"max\"], "
-	    "\"properties\": {\"name\": {\"type\": \"string\", " NAME_PATTERN "}, "
-	    "\"max\": {\"type\": \"integer\", \"minimum\": 1, \"maximum\": "
-	    "2147483647}, \"weight\": {\"type\": \"integer\", \"minimum\": 1, "
-	    "\"maximum\": 1000000}, \"priority\": {\"type\": \"integer\"}}", NULL, "" },
-	[MAP] = { "\"type\": \"object\", \"additionalProperties\": false",
-	    NULL, "" },
-	[PAUSED] = { "\"type\": [\"boolean\", \"object\"], \"additionalProperties\": false, "
-	    "\"required\": [\"replicas\"], \"properties\": {\"replicas\": {\"description\": "
-	    "\"size to hold, which may be outside min and max\", \"type\": \"integer\", "
-	    "\"minimum\": 0, \"maximum\": 100000}}", NULL, "" },
-	[METRICS] = { "\"type\": \"array\"", "maxItems", "" },
-	[SLO] = { MAP_OF "false, \"required\": [\"p99_latency\"], "
-	    "\"properties\": {\"p99_latency\": {\"type\": \"string\", "
-	    "\"pattern\": \"^([0-9.]+(ns|us|ms|s|m|h))+$\"}, \"budget\": "
-	    "{\"type\": [\"string\", \"number\"], \"pattern\": \"^[0-9.]+%$\", "
-	    "\"minimum\": 0.0001, \"maximum\": 0.5}}", NULL, "" },
-	[PARAMETERS] = { "\"type\": \"object\"", NULL, "" },
+	[SPEC_BOOL] = { "\"type\": \"boolean\"" },
+	[SPEC_INT] = { "\"type\": \"integer\"", "minimum", "maximum" },
+	[SPEC_NUMBER] = { "\"type\": \"number\"", "minimum", "maximum" },
+	[SPEC_POSITIVE] = { "\"type\": \"number\"", "exclusiveMinimum" },
+	[SPEC_SHARE] = { "\"type\": [\"string\", \"number\"], \"pattern\": \"^[0-9.]+%$\"",
+		"minimum", "maximum" },
+	[SPEC_DURATION] = { STRING ", \"pattern\": \"" DURATION_PATTERN "\"" },
+	[SPEC_TEXT] = { STRING, NULL, "maxLength" },
+	[SPEC_NAME] = { STRING ", \"pattern\": \"^" NAME "$\"" },
+	[SPEC_CHOICE] = { STRING },
+	[SPEC_CIRCUIT_KEY] = { STRING ", \"pattern\": \"^(" NAME "/){2}circuit/" NAME "$\"" },
+	[SPEC_LABELS] = { MAP_OF "{" STRING "}", "minProperties", "maxProperties" },
+	[SPEC_OBJECT] = { "\"type\": \"object\"" },
+	[SPEC_SETTINGS] = { MAP_OF "false" },
+	[SPEC_MAP] = { MAP_OF "false" },
+	[SPEC_BOOL_OR_MAP] = { "\"type\": [\"boolean\", \"object\"], "
+		"\"additionalProperties\": false" },
 };
 
-static const struct field {
-	const char *kind, *name, *description;
-	enum type type;
-	int64_t min, max;
-	const char *choices; /* allowed values, separated by | */
-} fields[] = {
-#define SPEC(kind, name, type, min, max, description) \
-	{ #kind, name, description, type, min, max, NULL },
-#define CHOICE(kind, name, choices, description) { #kind, name, description, TEXT, 0, 0, choices },
-#include "storage/state/spec.def"
-};
-
-/* Appends the properties of a spec's `settings`. */
-static void
-add_settings(struct arena *arena, enum row_object kind, struct buf *out)
-{
-	buf_add_c(out, ", \"properties\": ");
-	value_to_json(value_get(settings_schema(arena, setting_table(kind)),
-	    value_string_c("properties")), JSON_COMPACT, out);
-}
-
-static void
-add_choices(const char *choices, struct buf *out)
-{
-	buf_add_c(out, ", \"enum\": [\"");
-	for (; *choices != '\0'; choices++)
-		if (*choices == '|')
-			buf_add_c(out, "\", \"");
-		else
-			buf_add_byte(out, *choices);
-	buf_add_c(out, "\"]");
-}
-
-/* Entries of `metrics` */
-
-static const char *const metric_types[] = {
-	[METRIC_FIELD_NAME] = "\"type\": \"string\", " NAME_PATTERN,
-	[METRIC_FIELD_TEXT] = STRING_UP_TO(1024),
-	[METRIC_FIELD_QUERY] = STRING_UP_TO(4096),
-	[METRIC_FIELD_CHOICE] = "\"type\": \"string\"",
-	[METRIC_FIELD_PORT] = "\"type\": \"integer\", \"minimum\": 1, \"maximum\": 65535",
-	[METRIC_FIELD_PERCENT] = "\"type\": \"number\", \"minimum\": 1, \"maximum\": 10000",
-	[METRIC_FIELD_POSITIVE] = "\"type\": \"number\", \"exclusiveMinimum\": 0",
-	[METRIC_FIELD_AMOUNT] = "\"type\": \"number\", \"minimum\": 0",
-	[METRIC_FIELD_DURATION] = STRING_UP_TO(32),
-	[METRIC_FIELD_BOOLEAN] = "\"type\": \"boolean\"",
-	[METRIC_FIELD_MAP] = MAP_OF "false",
-};
+/* An actuator has either `agent` or `labels`, and `plugin` only with `resource`. */
+#define ACTUATOR_FORMS \
+	", \"oneOf\": [{\"required\": [\"agent\"]}, {\"required\": [\"labels\"]}], " \
+	"\"anyOf\": [{\"required\": [\"plugin\", \"resource\"]}, {\"maxProperties\": 1}]"
 
 /* Returns the separator for the next item of the list or map that `out` ends in. */
 static const char *
@@ -126,69 +49,31 @@ separator(const struct buf *out)
 	return strchr("[{", out->data[out->len - 1]) != NULL ? "" : ", ";
 }
 
-static void
-add_metric_properties(const char *parent, struct buf *out)
-{
-	const struct metric_field *f;
+/* Entries of `metrics` */
 
-	buf_add_c(out, ", \"properties\": {");
-	for (f = metric_fields; f->name != NULL; f++) {
-		if (strcmp(f->parent, parent) != 0)
-			continue;
-		buf_printf(out, "%s\"%s\": {%s, \"description\": ", separator(out), f->name,
-		    metric_types[f->type]);
-		value_to_json(value_string_c(f->description), JSON_COMPACT, out);
-		if (f->choices != NULL)
-			add_choices(f->choices, out);
-		if (f->type == METRIC_FIELD_MAP)
-			add_metric_properties(f->name, out);
-		buf_add_c(out, "}");
-	}
-	buf_add_c(out, "}");
-	if (parent[0] == '\0')
-		return;
-	buf_add_c(out, ", \"required\": [");
-	for (f = metric_fields; f->name != NULL; f++)
-		if (strcmp(f->parent, parent) == 0 && f->role == METRIC_ROLE_REQUIRED)
-			buf_printf(out, "%s\"%s\"", separator(out), f->name);
-	buf_add_c(out, "]");
-}
-
-/* Appends the fields that one source requires and excludes. It states no types, so
- * that Kubernetes accepts the schema as structural. */
+/* Appends the schema of an entry with one source: the fields that it requires and excludes, and
+ * at most one goal. */
 static void
 add_metric_form(unsigned source_bit, struct buf *out)
 {
-	const struct metric_field *f;
+	const struct spec_field *f, *other;
 
-	buf_printf(out, "%s{\"required\": [", separator(out));
-	for (f = metric_fields; f->name != NULL; f++)
-		if ((f->sources & source_bit) != 0 &&
-		    (f->role == METRIC_ROLE_REQUIRED || f->role == METRIC_ROLE_SOURCE))
+	buf_printf(out, "%s{\"required\": [%s", separator(out),
+	    source_bit == 1u << METRIC_FROM_RESOURCE ? "" : "\"name\"");
+	for (f = spec_metric_fields; f->name != NULL; f++)
+		if (f->role == SPEC_SOURCE && f->sources == source_bit)
 			buf_printf(out, "%s\"%s\"", separator(out), f->name);
-	buf_add_c(out, "], \"oneOf\": [");
-	for (f = metric_fields; f->name != NULL; f++)
-		if ((f->sources & source_bit) != 0 && f->role == METRIC_ROLE_TARGET)
-			buf_printf(out, "%s{\"required\": [\"%s\"]}", separator(out), f->name);
-	if (source_bit == 1u << METRIC_FROM_SCRAPE) /* It may only supply the calls. */
-		buf_add_c(out, ", {\"allOf\": [{\"properties\": {\"name\": {\"enum\": "
-		    "[\"request_rate\"]}}}], \"not\": {\"required\": [\"per_replica\"]}}");
 	buf_add_c(out, "], \"not\": {\"anyOf\": [");
-	for (f = metric_fields; f->name != NULL; f++)
+	for (f = spec_metric_fields; f->name != NULL; f++) {
 		if (f->sources != 0 && (f->sources & source_bit) == 0)
 			buf_printf(out, "%s{\"required\": [\"%s\"]}", separator(out), f->name);
+		for (other = spec_metric_fields; f->role == SPEC_GOAL && other < f; other++)
+			if (other->role == SPEC_GOAL &&
+			    (other->sources & f->sources & source_bit) != 0)
+				buf_printf(out, "%s{\"required\": [\"%s\", \"%s\"]}",
+				    separator(out), other->name, f->name);
+	}
 	buf_add_c(out, "]}}");
-}
-
-static void
-add_metric_items(struct buf *out)
-{
-	buf_add_c(out, ", \"items\": {" MAP_OF "false");
-	add_metric_properties("", out);
-	buf_add_c(out, ", \"oneOf\": [");
-	for (unsigned from = 0; from < METRIC_FROM__COUNT; from++)
-		add_metric_form(1u << from, out);
-	buf_add_c(out, "]}");
 }
 
 /* Call settings */
@@ -260,55 +145,98 @@ add_call_field(const struct call_field *f, struct buf *out)
 
 /* Specs */
 
-static void
-add_field(struct arena *arena, const struct field *field, bool with_settings,
-    struct buf *out)
-{
-	bool circuit = strcmp(field->kind, "CIRCUIT") == 0;
+struct writer {
+	struct arena *arena;
+	enum row_object kind;
+	bool with_settings;
+	struct buf out;
+};
 
-	if (field->type == CALL) {
-		add_call_field(call_field_find(field->name), out);
+static void add_map(struct writer *w, const struct spec_field *map);
+
+/* Appends the keywords that describe one value of the field. */
+static void
+add_value(struct writer *w, const struct spec_field *f)
+{
+	struct buf *out = &w->out;
+
+	buf_add_c(out, types[f->type].text);
+	if (types[f->type].min != NULL)
+		buf_printf(out, ", \"%s\": %.15g", types[f->type].min, f->min);
+	if (types[f->type].max != NULL && f->max != 0 && isfinite(f->max))
+		buf_printf(out, ", \"%s\": %.15g%s", types[f->type].max, f->max,
+		    f->type == SPEC_TEXT ? ", \"minLength\": 1" : "");
+	for (const char *const *choice = f->choices; choice != NULL && *choice != NULL; choice++)
+		buf_printf(out, ", %s\"%s\"%s", choice == f->choices ? "\"enum\": [" : "", *choice,
+		    choice[1] == NULL ? "]" : "");
+	if (f->type == SPEC_SETTINGS && w->with_settings) {
+		buf_add_c(out, ", \"properties\": ");
+		value_to_json(value_get(settings_schema(w->arena, setting_table(w->kind)),
+		    value_string_c("properties")), JSON_COMPACT, out);
+	}
+	if (f->fields != NULL)
+		add_map(w, f);
+}
+
+static void
+add_field(struct writer *w, const struct spec_field *f)
+{
+	struct buf *out = &w->out;
+
+	buf_add_c(out, separator(out));
+	if (f->type == SPEC_CALL) {
+		add_call_field(call_field_find(f->name), out);
 		return;
 	}
-	buf_printf(out, "\"%s\": {\"description\": ", field->name);
-	value_to_json(value_string_c(field->description), JSON_COMPACT, out);
-	buf_printf(out, ", %s", types[field->type].text);
-	if (field->type == INT)
-		buf_printf(out, ", \"minimum\": %lld", (long long)field->min);
-	if (types[field->type].max_keyword != NULL)
-		buf_printf(out, ", \"%s\": %lld", types[field->type].max_keyword,
-		    (long long)field->max);
-	if (field->choices != NULL)
-		add_choices(field->choices, out);
-	if (field->type == METRICS)
-		add_metric_items(out);
-	if (field->type == MAP && with_settings)
-		add_settings(arena, circuit ? ROW_CIRCUIT : ROW_TARGET, out);
-	buf_printf(out, "%s}", types[field->type].end);
+	buf_printf(out, "\"%s\": {\"description\": ", f->name);
+	value_to_json(value_string_c(f->description), JSON_COMPACT, out);
+	buf_add_c(out, ", ");
+	if (f->max_items != 0)
+		buf_printf(out, "\"type\": \"array\", \"maxItems\": %u, \"items\": {",
+		    f->max_items);
+	add_value(w, f);
+	buf_printf(out, "%s%s}", strcmp(f->name, "actuator") == 0 ? ACTUATOR_FORMS : "",
+	    f->max_items != 0 ? "}" : "");
+}
+
+static void
+add_map(struct writer *w, const struct spec_field *map)
+{
+	const struct spec_field *f;
+	struct buf *out = &w->out;
+	unsigned n_required = 0;
+
+	for (f = map->fields; f->name != NULL; f++)
+		if (f->role == SPEC_REQUIRED)
+			buf_printf(out, ", %s\"%s\"", n_required++ == 0 ? "\"required\": [" : "",
+			    f->name);
+	buf_printf(out, "%s, \"properties\": {", n_required != 0 ? "]" : "");
+	for (f = map->fields; f->name != NULL; f++)
+		add_field(w, f);
+	buf_add_c(out, "}");
+	if (map->fields != spec_metric_fields)
+		return;
+	buf_add_c(out, ", \"oneOf\": [");
+	for (unsigned from = 0; from < METRIC_FROM__COUNT; from++)
+		add_metric_form(1u << from, out);
+	buf_add_c(out, "]");
 }
 
 struct value
 spec_schema(struct arena *arena, struct str kind, bool with_settings)
 {
-	bool circuit = str_eq_c(kind, "circuit");
+	struct writer w = { .arena = arena, .with_settings = with_settings };
 	struct value schema;
-	struct buf text = { 0 };
-	size_t n = 0;
+	int index;
 
-	if (!circuit && !str_eq_c(kind, "target"))
+	if (!row_enum_parse(ROW_ENUM_object, kind, &index))
 		return VALUE_UNDEF;
-	buf_printf(&text, "{\"$schema\": \"http://json-schema.org/draft-07/"
-	    "schema#\", \"title\": \"Regent " STR_FMT " spec\", "
-	    "\"type\": \"object\", \"additionalProperties\": false, "
-	    "\"required\": [%s], \"properties\": {", STR_ARG(kind),
-	    circuit ? "\"service\"" : "\"min\", \"max\"");
-	for (size_t i = 0; i < ARRAY_LEN(fields); i++)
-		if (circuit == (strcmp(fields[i].kind, "CIRCUIT") == 0)) {
-			buf_add_c(&text, n++ == 0 ? "" : ", ");
-			add_field(arena, &fields[i], with_settings, &text);
-		}
-	buf_add_c(&text, "}}");
-	MUST(value_from_json(arena, buf_str(&text), NULL, &schema, NULL) == OK);
-	buf_fini(&text);
+	w.kind = (enum row_object)index;
+	buf_printf(&w.out, "{\"$schema\": \"http://json-schema.org/draft-07/schema#\", "
+	    "\"title\": \"Regent " STR_FMT " spec\", ", STR_ARG(kind));
+	add_value(&w, spec_root(w.kind));
+	buf_add_c(&w.out, "}");
+	MUST(value_from_json(arena, buf_str(&w.out), NULL, &schema, NULL) == OK);
+	buf_fini(&w.out);
 	return schema;
 }

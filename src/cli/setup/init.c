@@ -123,16 +123,18 @@ add_service(struct project *p, const struct service *service)
 		buf_printf(&p->targets, "  %s/deployment/%s:\n    mode: observe\n    min: %u\n"
 		    "    max: %u\n    actuator: {agent: %s}\n", prefix, name, MIN(instances, 2u),
 		    MAX(4 * instances, 10u), scaffold_quote(arena, p->options.agent));
+	/* A plugin's metrics end its proposal, so that their list continues here. */
+	if (service->error_query != NULL)
+		buf_printf(&p->targets, "%s    - name: error_rate\n      query: %s\n",
+		    proposal != NULL && proposal->has_metrics ? "" : "    metrics:\n",
+		    scaffold_quote(arena, service->error_query));
+	if (service->rate_query != NULL)
+		buf_printf(&p->targets, "    - name: request_rate\n      query: %s\n",
+		    scaffold_quote(arena, service->rate_query));
 	buf_printf(&p->targets, "    slo: {p99_latency: %ums}\n", propose_slo_ms(service->p99_ms));
 	if (service->histogram == NULL)
 		return;
 	buf_printf(&p->targets, "    histogram: %s\n", scaffold_quote(arena, service->histogram));
-	if (service->error_query != NULL)
-		buf_printf(&p->targets, "    queries:\n      error_rate: %s\n",
-		    scaffold_quote(arena, service->error_query));
-	if (service->rate_query != NULL)
-		buf_printf(&p->targets, "      request_rate: %s\n",
-		    scaffold_quote(arena, service->rate_query));
 	buf_printf(&p->report, "Found %s: %u instance%s, %.1f requests/s", name, instances,
 	    instances == 1 ? "" : "s", service->rate);
 	if (service->p99_ms > 0)

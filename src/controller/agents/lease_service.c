@@ -374,7 +374,7 @@ scan_row(void *data, struct value row, struct arena *arena)
 	copy.changed.revision = target.changed.revision;
 	copy.changed.time = target.changed.time;
 	copy.last_actuation.revision = target.last_actuation.revision;
-	copy.spec.hook_ms = target.spec.hook_ms;
+	copy.spec.hook_timeout = value_copy(scan->arena, target.spec.hook_timeout);
 	row_actuator_read(value_copy(scan->arena, target.spec.actuator.raw), &copy.spec.actuator);
 	row_lease_read(value_copy(scan->arena, target.lease.raw), &copy.lease);
 	avec_push(scan->arena, &scan->targets, copy);

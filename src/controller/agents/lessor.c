@@ -558,7 +558,7 @@ merge_row(struct lessor *lessor, uint64_t number, const struct row_target *row,
 	set_actuator(lessor, target, row->spec.actuator.labels);
 	target->namespace_assigned = row->namespace_assigned;
 	target->hold_ms = lease.hold_ms;
-	target->hook_ms = row->spec.hook_ms == 0 ? WIRE_LEASE_HOOK_MS : row->spec.hook_ms;
+	target->hook_ms = row_target_hook_ms(&row->spec, WIRE_LEASE_HOOK_MS);
 	if (lease.token != target->token || !str_eq_c(lease.agent, target->agent) ||
 	    target->removed) {
 		target->removed = false;

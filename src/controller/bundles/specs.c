@@ -19,7 +19,7 @@ struct edit {
 /* These fields say who acts and on which metrics, or leave a decision to the policy. Both
  * sides of the dry run get their new values. */
 static const char *const neutral_fields[] = { "min", "replicas", "paused",
-	"mode", "service", "actuator", "group", "hook_ms", "agents", "zone" };
+	"mode", "service", "actuator", "group", "hook_timeout", "agents", "zone" };
 
 static bool
 is_scaled(struct value spec)

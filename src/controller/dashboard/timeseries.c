@@ -182,8 +182,7 @@ goals_value(struct arena *arena, const struct row_target_spec *spec)
 		struct metric_entry entry;
 
 		metric_entry_read(spec->metrics.items[i], &entry);
-		if (metric_entry_has_target(&entry) ||
-		    value_defined(value_get(spec->metrics.items[i], value_string_c("drain"))))
+		if (metric_entry_has_target(&entry) || value_defined(entry.drain))
 			avec_push(arena, &names, value_string(metric_entry_name(arena, &entry)));
 	}
 	return value_array(names.items, names.n);

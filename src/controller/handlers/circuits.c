@@ -15,14 +15,14 @@ circuit_view(struct request *request, struct value row)
 static void
 run_circuit_put(struct request *request)
 {
-	if (check_object(request, STATE_PUT_CIRCUIT, state_check_circuit))
+	if (check_object(request, STATE_PUT_CIRCUIT))
 		propose_spec(request, STATE_PUT_CIRCUIT);
 }
 
 static void
 run_circuit_check(struct request *request)
 {
-	if (check_object(request, STATE_PUT_CIRCUIT, state_check_circuit))
+	if (check_object(request, STATE_PUT_CIRCUIT))
 		request_done(request, value_object_from(NULL, 0), 0);
 }
 

@@ -111,11 +111,8 @@ propose_spec(struct request *request, enum state_command_kind kind)
 	spec_admit(get_handlers(request)->bundles, request, kind, command_args(request));
 }
 
-/* Checks the spec's shape with `check` and the meaning of its settings with the
- * pipeline. */
 bool
-check_object(struct request *request, enum state_command_kind kind,
-    enum err (*check)(struct value spec, struct diag *diag))
+check_object(struct request *request, enum state_command_kind kind)
 {
 	struct value spec = get_create_args(request).spec;
 	enum state_table table = kind == STATE_PUT_CIRCUIT ? STATE_TABLE_CIRCUIT :
@@ -125,8 +122,8 @@ check_object(struct request *request, enum state_command_kind kind,
 
 	if (spec.tag != VALUE_OBJECT)
 		request_fail(request, ERR_INVAL, "field \"spec\" is missing");
-	else if (check(spec, &diag) != OK || pipeline_check_spec(
-	    kind == STATE_PUT_CIRCUIT ? ROW_CIRCUIT : ROW_TARGET, spec, &diag) != OK)
+	else if (pipeline_check_spec(kind == STATE_PUT_CIRCUIT ? ROW_CIRCUIT : ROW_TARGET, spec,
+	    &diag) != OK)
 		request_fail_diag(request, &diag);
 	else if (state_key_parse(request->routing.key, &key, &diag) != OK ||
 	    rbac_authorize_spec(request, table, spec, &diag) != OK ||

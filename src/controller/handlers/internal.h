@@ -100,8 +100,7 @@ void propose_in_known_region(struct request *request,
     enum state_command_kind kind);
 
 /* Returns true if the `spec` argument is valid and authorized, and fails the request otherwise. */
-bool check_object(struct request *request, enum state_command_kind kind,
-    enum err (*check)(struct value spec, struct diag *diag));
+bool check_object(struct request *request, enum state_command_kind kind);
 
 /* Checks the region and URL of a polled source, records which pull tokens it may
  * use, and calls `then` to propose the command `kind`. Otherwise fails the

@@ -28,7 +28,7 @@ static void
 run_target_put(struct request *request)
 {
 	note_unknown_server(request);
-	if (check_object(request, STATE_PUT_TARGET, state_check_target))
+	if (check_object(request, STATE_PUT_TARGET))
 		propose_spec(request, STATE_PUT_TARGET);
 }
 
@@ -44,7 +44,7 @@ on_queries_tried(void *arg, struct value results)
 static void
 run_target_check(struct request *request)
 {
-	if (check_object(request, STATE_PUT_TARGET, state_check_target) &&
+	if (check_object(request, STATE_PUT_TARGET) &&
 	    prometheus_try(get_handlers(request)->prometheus, request->routing.key,
 		get_create_args(request).spec, on_queries_tried, request) != OK)
 		request_fail(request, ERR_BUSY, "too many targets are being checked: try again");

@@ -11,30 +11,6 @@ struct pipeline_tester {
 
 /* Running the series */
 
-/* Returns the object without the keys that are not part of a spec. */
-static struct value
-extract_spec(struct arena *arena, struct value object)
-{
-	static const char *const others[] = { "kind", "key", "desired",
-		"entry" };
-	struct value_pair *pairs = arena_array(arena, object.len,
-	    sizeof(*pairs));
-	uint32_t i, n = 0;
-	size_t k;
-
-	for (i = 0; i < object.len; i++) {
-		struct value key = object.pairs[i].key;
-
-		for (k = 0; k < ARRAY_LEN(others); k++)
-			if (key.tag != VALUE_STRING ||
-			    str_eq_c(value_str(key), others[k]))
-				break;
-		if (k == ARRAY_LEN(others))
-			pairs[n++] = object.pairs[i];
-	}
-	return value_object_from(pairs, n);
-}
-
 /* Parses the `kind` of the builtin's first argument. */
 static enum err
 kind_read(struct series *s, struct value kind)
@@ -112,7 +88,6 @@ row_begin(struct series *s, const struct row_test_scenario *scenario,
 static enum err
 series_begin(struct series *s, struct value target)
 {
-	struct value spec = extract_spec(s->results, target);
 	struct row_test_scenario scenario;
 	struct diag cause = { 0 };
 	enum err e;
@@ -121,13 +96,13 @@ series_begin(struct series *s, struct value target)
 	e = kind_read(s, scenario.kind);
 	if (e != OK)
 		return e;
-	e = pipeline_check_spec(s->kind, spec, &cause);
+	e = pipeline_check_test_spec(s->results, s->kind, target, &cause);
 	if (e == OK)
 		e = policy_read_settings(&s->policy, &cause);
 	if (e != OK)
 		return err_set(s->diag, e, "%s: %s", s->kind_name, cause.text);
 	e = entry_read(s, scenario.entry);
-	return e == OK ? row_begin(s, &scenario, spec) : e;
+	return e == OK ? row_begin(s, &scenario, target) : e;
 }
 
 static enum err

@@ -168,7 +168,7 @@ policy_wants_open(struct breaker_ctx *m, struct breaker_verdict *verdict,
 	*ret_sudden = false;
 	m->ret->outcome = in->evaluate(in->ctx, false, verdict);
 	if (m->ret->outcome == POLICY_DEFINED && !verdict->open && in->bad != 0 &&
-	    in->settings->strategy == BREAKER_ADAPTIVE && throttle_is_sudden_outage(m)) {
+	    in->settings->strategy == ROW_ADAPTIVE && throttle_is_sudden_outage(m)) {
 		*ret_sudden = true;
 		m->ret->outcome = in->evaluate(in->ctx, true, verdict);
 	}
@@ -211,7 +211,7 @@ closed_tick(struct breaker_ctx *m)
 	TRACE(m, "policy open (%llu calls)",
 	    (unsigned long long)in->evidence.samples);
 	/* Ejecting one instance loses no calls, so it needs no trial. */
-	if (!verdict.has_admit && !in->per_instance && in->settings->strategy == BREAKER_ADAPTIVE)
+	if (!verdict.has_admit && !in->per_instance && in->settings->strategy == ROW_ADAPTIVE)
 		action = throttle_choose(m, sudden);
 	if (action == THROTTLE_INEFFECTIVE || action == THROTTLE_WAIT)
 		return;
@@ -263,7 +263,7 @@ on_override_end(struct breaker_ctx *m)
 static void
 state_tick(struct breaker_ctx *m)
 {
-	bool adaptive = m->input->settings->strategy == BREAKER_ADAPTIVE;
+	bool adaptive = m->input->settings->strategy == ROW_ADAPTIVE;
 	struct breaker *b = m->breaker;
 
 	if (!adaptive)

@@ -98,7 +98,7 @@ pipeline_local_allows_limit(const struct pipeline_policy *policy, const struct r
 	struct pipeline_local local = { .key = row->key, .spec = row->spec.raw,
 		.errors = (uint64_t)settings->min_volume };
 	struct arena *arena = arena_new();
-	bool allowed = settings->strategy == BREAKER_ADAPTIVE &&
+	bool allowed = settings->strategy == ROW_ADAPTIVE &&
 	    pipeline_local_allows_trip(policy, &local, settings, now_ns, arena);
 
 	arena_free(arena);

@@ -150,7 +150,7 @@ spec_value(struct arena *arena, const struct row_target_spec *spec,
 	double latency_ms, budget;
 
 	return OBJECT(arena, { "max", value_int(clamp_replicas(spec->max)) },
-	    { "metrics", spec->metrics },
+	    { "metrics", scaling_spec_tracked(arena, spec) },
 	    { "min", value_int(clamp_replicas(spec->min)) },
 	    { "parameters", spec->parameters },
 	    { "settings", settings_value(arena, settings) },

@@ -89,6 +89,7 @@ struct object {
 	struct str key, region, namespace, kind, name;
 	struct value spec, settings, labels, status;
 	struct value queries; /* A target's PromQL queries by name, or undefined. */
+	struct value tracked; /* The result of scaling_spec_tracked(). */
 	struct str service;
 	uint64_t revision, version;
 	const struct row_change *changed;

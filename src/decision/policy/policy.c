@@ -5,6 +5,7 @@
 
 #include <stdio.h>
 
+#include "api/wire/wire.h"
 #include "base/typo_suggest.h"
 
 /* Parsing data.regent */
@@ -391,48 +392,33 @@ pipeline_policy_free(struct pipeline_policy *policy)
 
 /* Validating a spec */
 
-/* Validates the raw values, so that a non-number is reported instead of defaulted. */
-static enum err
-check_bounds(struct value spec, struct diag *diag)
-{
-	static const char *const names[] = { "min", "max" };
-	int64_t bounds[] = { 0, SCALE_REPLICAS_MAX };
-
-	for (size_t i = 0; i < ARRAY_LEN(names); i++) {
-		struct value v = value_get(spec, value_string_c(names[i]));
-
-		if (value_defined(v) && v.tag != VALUE_NULL &&
-		    (!value_to_int64(v, &bounds[i]) || bounds[i] < 0 ||
-		    bounds[i] > SCALE_REPLICAS_MAX))
-			return err_set(diag, ERR_INVAL,
-			    "%s: expected an integer from 0 to %d", names[i],
-			    SCALE_REPLICAS_MAX);
-	}
-	return bounds[0] <= bounds[1] ? OK : err_set(diag, ERR_INVAL,
-	    "min %lld is greater than max %lld", (long long)bounds[0],
-	    (long long)bounds[1]);
-}
-
 enum err
 pipeline_check_spec(enum row_object kind, struct value spec, struct diag *diag)
 {
-	struct row_circuit_spec parsed_spec; /* A target's spec has the same `settings` member. */
 	struct setting_layer *layer;
-	enum err e;
+	enum err e = setting_check_misplaced(kind, spec, diag);
 
-	if (spec.tag != VALUE_OBJECT)
-		return err_set(diag, ERR_INVAL, "a spec must be an object, got %s",
-		    value_type_name(spec));
-	row_circuit_spec_read(spec, &parsed_spec);
-	e = kind == ROW_CIRCUIT ? OK : check_bounds(spec, diag);
-	if (e == OK && kind == ROW_TARGET)
-		e = scaling_spec_check(spec, diag);
 	if (e == OK)
-		e = setting_layer_from_spec(kind, spec, parsed_spec.settings,
-		    &layer, diag);
+		e = spec_check(kind, spec, diag);
+	if (e == OK)
+		e = setting_layer_new(kind, wire_get(spec, "settings"), &layer, diag);
 	if (e == OK)
 		setting_layer_free(layer);
 	return e;
+}
+
+enum err
+pipeline_check_test_spec(struct arena *arena, enum row_object kind, struct value spec,
+    struct diag *diag)
+{
+	struct value required = kind == ROW_CIRCUIT ?
+	    OBJECT(arena, { "service", value_string_c("test") }) :
+	    OBJECT(arena, { "min", value_int(0) }, { "max", value_int(SCALE_REPLICAS_MAX) });
+
+	if (spec.tag == VALUE_OBJECT)
+		spec = ROW_REWRITE(arena, value_merge(arena, spec, required), test_scenario,
+		    .key = VALUE_NIL, .kind = VALUE_NIL, .entry = VALUE_NIL, .desired = VALUE_NIL);
+	return pipeline_check_spec(kind, spec, diag);
 }
 
 /* An object's settings */
@@ -454,14 +440,14 @@ layers_get(const struct object *object, enum row_object kind,
 		    map_get(map, keys[i]);
 }
 
-/* Parses the spec's layer. Returns NULL and records a failure if it is invalid. */
+/* Parses the spec's layer. Returns NULL without one, and records a failure if it is invalid. */
 static const struct setting_layer *
 read_spec_layer(struct object *object, enum row_object kind)
 {
 	struct diag diag = { 0 };
 
-	if (setting_layer_from_spec(kind, object->spec, object->settings,
-	    &object->spec_layer, &diag) != OK)
+	if (value_defined(object->settings) &&
+	    setting_layer_new(kind, object->settings, &object->spec_layer, &diag) != OK)
 		object_fail(object, PIPELINE_BAD_SPEC, "%s", diag.text);
 	return object->spec_layer;
 }
@@ -473,11 +459,9 @@ object_is_self_tuning(const struct object *object)
 	struct value metrics = value_get(object->spec, value_string_c("metrics"));
 	struct metric_entry entry;
 
-	for (uint32_t i = 0; metrics.tag == VALUE_ARRAY && i < metrics.len; i++) {
-		metric_entry_read(metrics.items[i], &entry);
+	for (uint32_t i = 0; metric_entry_at(metrics, i, &entry); i++)
 		if (metric_entry_has_target(&entry) && !entry.forecast)
 			return false;
-	}
 	return value_defined(value_get(object->spec, value_string_c("slo"))) ||
 	    policy == NULL || !policy->has_scaling || policy->has_self_tuning;
 }
@@ -495,8 +479,7 @@ object_scale_settings(struct object *object, struct scale_settings *ret)
 	layers_get(object, ROW_TARGET, layers);
 	for (i = 0; i < SETTING_LAYERS; i++)
 		scale_settings_apply(ret, layers[i]);
-	if (value_defined(object->settings)) /* Few targets have settings in their spec. */
-		scale_settings_apply(ret, read_spec_layer(object, ROW_TARGET));
+	scale_settings_apply(ret, read_spec_layer(object, ROW_TARGET));
 }
 
 void
@@ -505,17 +488,21 @@ object_breaker_settings(struct object *object, struct breaker_settings *ret)
 	enum { DEFAULT_ERROR_PERCENT = 10 };
 	const struct pipeline_active *active = &object->tick->active;
 	const struct setting_layer *layers[SETTING_LAYERS];
+	struct row_circuit_spec spec;
 	size_t i;
 
+	row_circuit_spec_read(object->spec, &spec);
 	breaker_settings_init(ret);
+	ret->strategy = spec.strategy;
+	ret->error_percent = spec.error_percent;
 	layers_get(object, ROW_CIRCUIT, layers);
 	for (i = 0; i < SETTING_LAYERS; i++)
 		breaker_settings_apply(ret, layers[i]);
 	breaker_settings_apply(ret, read_spec_layer(object, ROW_CIRCUIT));
 	object->error_percent = ret->error_percent;
 	object->errors_only = ret->error_percent != 0;
-	object->all_or_none = ret->strategy == BREAKER_THRESHOLD;
-	if (ret->strategy != BREAKER_THRESHOLD)
+	object->all_or_none = ret->strategy == ROW_THRESHOLD;
+	if (ret->strategy != ROW_THRESHOLD)
 		return;
 	ret->ramp_s = MAX(ret->ramp_s, 0);
 	if (ret->error_percent == 0 &&

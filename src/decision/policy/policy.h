@@ -25,7 +25,7 @@
  * 1. The defaults in decision/settings/settings.def.
  * 2. The bundle's data.regent.targets["*"] or data.regent.circuits["*"].
  * 3. Its entries for NAMESPACE/KIND/NAME, then REGION/NAMESPACE/KIND/NAME.
- * 4. The spec's `settings`, and a circuit spec's window, open_duration and so on.
+ * 4. The spec's `settings`.
  *
  * A group (scale_up, scale_down) is merged field by field, and a list is replaced as a whole.
  * pipeline_policy_new() rejects a bundle with invalid settings. */
@@ -85,11 +85,15 @@ const char *pipeline_policy_scaling(const struct pipeline_policy *policy);
 /* Returns the entry point for circuits, such as "data.circuit". */
 const char *pipeline_policy_circuit(const struct pipeline_policy *policy);
 
-/* Validates a spec's settings and numbers before it is committed. Returns
- * ERR_INVAL with the offending key, and suggests the closest name for an
- * unknown key. */
+/* Validates a spec and its settings before it is committed. Returns ERR_INVAL with the
+ * offending key, and suggests the closest name for an unknown key. */
 MUST_CHECK enum err pipeline_check_spec(enum row_object kind, struct value spec,
     struct diag *diag);
+
+/* Likewise validates the spec in a policy test or a simulation, which may omit required fields
+ * and have those of test_scenario.def. Allocates in `arena`. */
+MUST_CHECK enum err pipeline_check_test_spec(struct arena *arena, enum row_object kind,
+    struct value spec, struct diag *diag);
 
 /* Returns the random seed for evaluating an object at a tick. */
 uint64_t pipeline_seed(struct str key, int64_t tick_ns);

@@ -2,12 +2,6 @@
 #include "decision/policy/internal.h"
 
 static bool
-metrics_equal(const struct scale_metric *a, const struct scale_metric *b)
-{
-	return str_eq(a->name, b->name) && a->inverse == b->inverse;
-}
-
-static bool
 schedule_equal(const struct scale_floor *a, const struct scale_floor *b)
 {
 	return str_eq(a->zone, b->zone) && a->days == b->days && a->from_min == b->from_min &&
@@ -47,6 +41,8 @@ breaker_settings_diff(const struct breaker_settings *a, const struct breaker_set
 {
 	const enum row_object kind = ROW_CIRCUIT;
 
+	COMPARE_SETTING(strategy, "strategy", 0)
+	COMPARE_SETTING(error_percent, "error_percent", 0)
 #define CIRCUIT COMPARE_SETTING
 #include "decision/settings/settings.def"
 }

@@ -292,7 +292,8 @@ object_init_target(struct object *object, const struct pipeline_tick *tick,
 {
 	*object = (struct object){ .tick = tick, .arena = arena,
 		.target = row, .override = &row->override, COMMON_FIELDS(row),
-		.queries = scaling_spec_queries(arena, &row->spec) };
+		.queries = scaling_spec_queries(arena, &row->spec),
+		.tracked = scaling_spec_tracked(arena, &row->spec) };
 	return object_begin(object, row->tick);
 }
 

@@ -302,7 +302,7 @@ add_setting_value(const struct difference *d, enum difference_kind kind, int sid
 		setting_changes_add_call_value(call_field_find(name),
 		    value == 0 ? VALUE_UNDEF : value_int(value), out);
 	else
-		setting_format(setting_find(setting_table(d->kind), name), value, out);
+		setting_changes_add_value(d->kind, name, value, out);
 }
 
 void

@@ -51,20 +51,33 @@ setting_changes_add_call_field(const struct call_field *field, struct value befo
 
 /* Guard and breaker settings */
 
+void
+setting_changes_add_value(enum row_object kind, const char *name, int64_t n, struct buf *out)
+{
+	const struct setting_info *info = setting_find(setting_table(kind), name);
+
+	if (info != NULL)
+		setting_format(info, n, out);
+	else if (strcmp(name, "strategy") == 0)
+		buf_add_c(out, row_enum_name(ROW_ENUM_strategy, (int)n));
+	else
+		buf_printf(out, "%lld", (long long)n);
+}
+
 static void
 add_difference(void *data, enum row_object kind, const struct setting_difference *difference)
 {
 	struct buf *list = data;
 	const struct setting_info *info = setting_find(setting_table(kind), difference->name);
 
-	add_name(info->name, list);
-	if (info->type == SETTING_LIST) {
+	add_name(difference->name, list);
+	if (info != NULL && info->type == SETTING_LIST) {
 		buf_add_c(list, "changes");
 		return;
 	}
-	setting_format(info, difference->values[0], list);
+	setting_changes_add_value(kind, difference->name, difference->values[0], list);
 	buf_add_c(list, " -> ");
-	setting_format(info, difference->values[1], list);
+	setting_changes_add_value(kind, difference->name, difference->values[1], list);
 }
 
 /* Returns the layer from which the lists of `ret` borrow, which the caller frees. */

@@ -27,3 +27,7 @@ void setting_changes_add_call_field(const struct call_field *field, struct value
 /* Returns all changes, such as "timeout 2s -> 500ms, probes 10 -> 20", in `arena`, or "". */
 const char *setting_changes(enum row_object kind, struct str key,
     const struct object_version *before, const struct object_version *after, struct arena *arena);
+
+/* Appends the value `n` of a scalar setting, or of a circuit's `strategy` or `error_percent`, as a
+ * user writes it. */
+void setting_changes_add_value(enum row_object kind, const char *name, int64_t n, struct buf *out);

@@ -129,15 +129,13 @@ find_source(const struct model *m, struct metric_model *metric)
 	    "hpa_replicas"), name)) || !metric_name_is_builtin(metric->name);
 	struct metric_entry entry;
 
-	for (uint32_t i = 0; list.tag == VALUE_ARRAY && i < list.len; i++) {
-		metric_entry_read(list.items[i], &entry);
+	for (uint32_t i = 0; metric_entry_at(list, i, &entry); i++)
 		if (str_eq(metric_entry_name(arena, &entry), metric->name) && (is_sampled ||
-		    (entry.from != METRIC_FROM_RESOURCE && metric_entry_has_target(&entry)))) {
+		    (entry.from != METRIC_FROM_RESOURCE &&
+			!metric_entry_only_counts_calls(&entry)))) {
 			metric->from = entry.from;
-			metric->is_mean = entry.from == METRIC_FROM_RESOURCE ||
-			    value_defined(entry.average);
+			metric->is_mean = metric_entry_is_mean(&entry);
 		}
-	}
 	if (value_defined(value_get(scaling_spec_queries(arena, &m->spec), name)))
 		metric->from = METRIC_FROM_QUERY;
 }
@@ -169,21 +167,25 @@ is_idle(struct value live)
 /* A gauge that the spec does not describe counts as a total, or as a backlog if it is zero
  * although there is load. */
 static void
+add_gauge(struct model *m, struct str name, struct value live, bool idle)
+{
+	double now = stress_number(live, arena_strndup(m->stress->arena, name.p, name.len), 0);
+
+	if (!metric_name_is_builtin(name))
+		set_metric(m, name, now > 0 || idle ? LOAD : BACKLOG,
+		    now > 0 ? now : (double)STRESS_NOMINAL_RATE * m->replicas);
+}
+
+static void
 add_gauges(struct model *m, struct value live, bool idle)
 {
-	struct arena *arena = m->stress->arena;
-	const struct value sources[] = { live, m->spec.gauges, m->spec.queries };
+	struct metric_entry entry;
 
-	for (size_t k = 0; k < ARRAY_LEN(sources); k++)
-		for (uint32_t i = 0; sources[k].tag == VALUE_OBJECT && i < sources[k].len; i++) {
-			struct str name = value_str(sources[k].pairs[i].key);
-			double now = stress_number(live, arena_strndup(arena, name.p, name.len), 0);
-
-			if (metric_name_is_builtin(name))
-				continue;
-			set_metric(m, name, now > 0 || idle ? LOAD : BACKLOG,
-			    now > 0 ? now : (double)STRESS_NOMINAL_RATE * m->replicas);
-		}
+	for (uint32_t i = 0; live.tag == VALUE_OBJECT && i < live.len; i++)
+		add_gauge(m, value_str(live.pairs[i].key), live, idle);
+	for (uint32_t i = 0; metric_entry_at(m->spec.metrics, i, &entry); i++)
+		if (metric_entry_is_input_only(&entry))
+			add_gauge(m, metric_entry_name(m->stress->arena, &entry), live, idle);
 }
 
 /* A metric of the spec starts from its target value if it has no live one. */

@@ -384,15 +384,6 @@ guard_tolerance(struct guard_ctx *g)
 
 /* Scale-in check */
 
-static bool
-has_inverse(const struct scale_settings *s)
-{
-	for (size_t i = 0; i < s->metrics.n; i++)
-		if (s->metrics.rows[i].inverse)
-			return true;
-	return false;
-}
-
 /* Returns true if, with `n` replicas and the same load, the policy would scale
  * out again. */
 static bool
@@ -423,7 +414,7 @@ guard_scale_in_check(struct guard_ctx *g)
 
 	if (in->proposal.outcome != POLICY_DEFINED || in->propose == NULL ||
 	    in->settings->scale_in_check == 0 || low >= high || low == 0 ||
-	    low >= current_replicas(in) || !has_inverse(in->settings) ||
+	    low >= current_replicas(in) || in->lacks_inverse_metric ||
 	    !would_bounce(g, low, &first))
 		return;
 	g->reason = arena_printf(g->arena, "with %u the policy would propose %u",

@@ -1,42 +1,22 @@
 /* Locates the layers of an object's settings: the keys in the bundle's
- * data.regent, and the spec, which takes precedence. */
+ * data.regent, and the spec's `settings`, which takes precedence. */
 #include "decision/internal.h"
 
-/* Settings that may appear directly in a circuit's spec. */
-static const char *const spec_settings[] = { "window", "min_volume",
-	"open_duration", "max_open_duration", "probes", "strategy", "error_percent" };
-
 enum err
-setting_layer_from_spec(enum row_object kind, struct value spec,
-    struct value settings, struct setting_layer **ret, struct diag *diag)
+setting_check_misplaced(enum row_object kind, struct value spec, struct diag *diag)
 {
-	struct value_pair pairs[ARRAY_LEN(spec_settings)];
-	struct arena *arena;
-	struct value map;
-	size_t i, n = 0;
-	enum err e;
+	const struct setting_table *table = setting_table(kind);
 
-	for (i = 0; kind == ROW_CIRCUIT && i < ARRAY_LEN(spec_settings); i++) {
-		const struct value *found = value_object_find(spec,
-		    spec_settings[i]);
+	for (const struct setting_info *s = table->rows; s < table->rows + table->n; s++) {
+		struct str group = setting_group(s);
+		struct str name = group.len != 0 ? group : str_from_c(s->name);
 
-		if (found != NULL && found->tag != VALUE_NULL)
-			pairs[n++] = (struct value_pair){
-				value_string_c(spec_settings[i]), *found };
+		if (spec.tag == VALUE_OBJECT && value_object_get(spec, value_string(name)) != NULL)
+			return err_set(diag, ERR_INVAL,
+			    "\"" STR_FMT "\" is a setting: move it under \"settings\"",
+			    STR_ARG(name));
 	}
-	*ret = NULL;
-	if (n == 0)
-		return !value_defined(settings) ? OK :
-		    setting_layer_new(kind, settings, ret, diag);
-	map = value_object_from(pairs, n);
-	if (value_defined(settings) && settings.tag != VALUE_OBJECT)
-		return setting_layer_new(kind, settings, ret, diag);
-	arena = arena_new();
-	if (value_defined(settings))
-		map = value_merge(arena, settings, map);
-	e = setting_layer_new(kind, map, ret, diag);
-	arena_free(arena);
-	return e;
+	return OK;
 }
 
 void

@@ -82,66 +82,6 @@ size_check(struct value v, enum value_tag tag, const char *expected,
 	return OK;
 }
 
-/* -- metrics: {NAME: {inverse}} ------------------------------------------- */
-
-static enum err
-flag_read(struct value row, const char *name, bool *ret, struct diag *diag)
-{
-	struct value v = get(row, name);
-
-	if (value_defined(v) && !value_is_bool(v))
-		return err_set(diag, ERR_INVAL, ".%s: expected true or false",
-		    name);
-	*ret = v.tag == VALUE_TRUE;
-	return OK;
-}
-
-static enum err
-metric_read(struct setting_layer *layer, const struct value_pair *pair,
-    struct scale_metric *ret, struct diag *diag)
-{
-	static const char *const names[] = { "inverse" };
-	const struct keys keys = { names, ARRAY_LEN(names) };
-	struct value row = pair->val;
-	enum err e = name_read(layer, pair->key, &ret->name, diag);
-
-	if (e == OK)
-		e = keys_check(row, &keys, diag);
-	if (e == OK)
-		e = flag_read(row, "inverse", &ret->inverse, diag);
-	return e;
-}
-
-static enum err
-metrics_read(struct setting_layer *layer, struct value v, struct diag *diag)
-{
-	struct scale_metric *rows;
-	enum err e = size_check(v, VALUE_OBJECT, "an object", diag);
-
-	if (e != OK)
-		return e;
-	rows = arena_zalloc(layer->arena, (v.len + 1) * sizeof(*rows));
-	for (uint32_t i = 0; i < v.len; i++) {
-		struct value key = v.pairs[i].key;
-		struct diag cause = { 0 };
-
-		e = metric_read(layer, &v.pairs[i], &rows[i], &cause);
-		if (e != OK)
-			return err_set(diag, e, "[\"" STR_FMT "\"]%s",
-			    key.tag == VALUE_STRING ? (int)MIN(key.len, 40) : 1,
-			    key.tag == VALUE_STRING ? key.text : "?", cause.text);
-	}
-	layer->has_metrics = true;
-	layer->metrics = (struct setting_metrics){ rows, v.len };
-	return OK;
-}
-
-const struct setting_list setting_list_metrics = { metrics_read,
-	"{\"type\": \"object\", \"maxProperties\": 32, \"additionalProperties\": {"
-	"\"type\": \"object\", \"additionalProperties\": false, \"properties\": {"
-	"\"inverse\": {\"type\": \"boolean\", "
-	"\"description\": \"the value doubles when the replicas are halved\"}}}}" };
-
 /* -- schedule: [{time_zone, days, from, to, min}] ------------------------- */
 
 /* Parses a time of day such as "08:30" into minutes. "24:00" is the end of the day. */

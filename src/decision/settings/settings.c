@@ -1,5 +1,6 @@
 /* Parses and validates the settings of guards and breakers into layers, and applies the layers
  * over the defaults. settings.def lists them. Rollout rules are validated in the same way. */
+#include "api/row/spec.h"
 #include "decision/internal.h"
 #include "value/duration.h"
 
@@ -316,7 +317,17 @@ enum err
 setting_layer_new(enum row_object kind, struct value map, struct setting_layer **ret,
     struct diag *diag)
 {
-	return layer_new(setting_table(kind), map, ret, diag);
+	enum err e = layer_new(setting_table(kind), map, ret, diag);
+
+	for (uint32_t i = 0; e != OK && map.tag == VALUE_OBJECT && i < map.len; i++) {
+		struct value key = map.pairs[i].key;
+
+		if (key.tag == VALUE_STRING &&
+		    spec_field_find(spec_root(kind), value_str(key)) != NULL)
+			return err_set(diag, e, "\"" STR_FMT "\" is not a setting: move it to "
+			    "the top level of the spec", STR_ARG(value_str(key)));
+	}
+	return e;
 }
 
 enum err
@@ -360,15 +371,9 @@ settings_apply(void *settings, const struct setting_layer *layer)
 
 /* Defaults and layering */
 
-/* CPU utilization is inversely proportional to the replica count. */
-static const struct scale_metric default_metrics[] = {
-	{ .name = { "cpu_avg", 7 }, .inverse = true },
-};
-
 static const struct scale_settings scale_initial = {
 #define TARGET(field, name, level, initial, type, help) .field = (initial),
 #include "decision/settings/settings.def"
-	.metrics = { default_metrics, ARRAY_LEN(default_metrics) },
 };
 static const struct breaker_settings breaker_initial = {
 #define CIRCUIT(field, name, level, initial, type, help) .field = (initial),

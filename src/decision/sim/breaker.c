@@ -434,7 +434,7 @@ regent_ended(void *rule, const struct call *call, bool ok)
 	limit->in_flight--;
 	limiter_add_ended(&limit->limiter, 1, ok, outcome.duration_ms, now_ns);
 	if (ok || r->trips[call->agent].trip.breaker.state == ROW_HALF_OPEN ||
-	    r->settings.strategy != BREAKER_ADAPTIVE ||
+	    r->settings.strategy != ROW_ADAPTIVE ||
 	    !limiter_explains(&limit->limiter, outcome.duration_ms, now_ns))
 		record_trip(r, verdict, call, ok);
 	if (verdict->state == ROW_CLOSED || outcome.stale || r->is_observed)

@@ -38,25 +38,23 @@ get_load(const struct target_ctx *d, struct value metrics, struct str name)
 static void
 sample_entries(struct target_ctx *d, struct value recent, struct forecast_sample *s)
 {
-	struct value entries = d->object.target->spec.metrics;
 	struct metric_entry entry;
 
 	s->stated_load = s->backlog = -1;
-	for (uint32_t i = 0; entries.tag == VALUE_ARRAY && i < entries.len; i++) {
+	for (uint32_t i = 0; metric_entry_at(d->object.tracked, i, &entry); i++) {
 		struct value metrics = recent;
 		struct str name;
 		double value;
 
-		metric_entry_read(entries.items[i], &entry);
-		if (!entry.forecast && entry.drain_s == 0)
+		if (!entry.forecast && !value_defined(entry.drain))
 			continue;
 		name = metric_entry_name(d->object.arena, &entry);
 		if (get_named(recent, name) < 0)
 			metrics = value_get(d->input, value_string_c("metrics"));
 		value = get_load(d, metrics, name);
-		if (entry.drain_s != 0) {
+		if (value_defined(entry.drain)) {
 			s->backlog = get_named(metrics, name);
-			s->drain_s = (double)entry.drain_s;
+			s->drain_s = (double)spec_duration(entry.drain, NS_PER_S);
 		} else if (value_defined(entry.per_replica)) {
 			s->stated_load = value;
 			s->stated_capacity = value_to_double(entry.per_replica);

@@ -63,7 +63,7 @@ group_budgets_add(struct group_budgets *budgets, struct arena *arena,
 		.name = pipeline_metric_key(arena, key, group->name),
 		.max = MIN(group->max, (uint64_t)UINT32_MAX),
 		.weight = MIN(MAX(group->weight, UINT64_C(1)),
-		    (uint64_t)ROW_GROUP_WEIGHT_MAX),
+		    (uint64_t)SPEC_WEIGHT_MAX),
 		.priority = group->priority,
 		.claim = evaluated ? result->claim : stored_claim(&target) };
 	avec_push(arena, &budgets->members, member);
@@ -94,7 +94,7 @@ cost_at(const struct group_member *members, size_t n, uint64_t level)
 static int64_t
 fill(struct group_member *members, size_t n, int64_t spare)
 {
-	uint64_t low = 0, high = (uint64_t)SCALE_REPLICAS_MAX * ROW_GROUP_WEIGHT_MAX;
+	uint64_t low = 0, high = (uint64_t)SCALE_REPLICAS_MAX * SPEC_WEIGHT_MAX;
 
 	if (spare <= 0)
 		return spare;

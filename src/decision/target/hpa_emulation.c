@@ -14,7 +14,7 @@ target_emulation(const struct target_ctx *d)
 	const struct row_target_spec *spec = &d->object.target->spec;
 	const struct pipeline_policy *policy;
 
-	if (d->settings.emulate == SCALE_EMULATE_OFF || spec->metrics.len == 0 ||
+	if (d->settings.emulate == SCALE_EMULATE_OFF || d->object.tracked.len == 0 ||
 	    value_defined(spec->slo))
 		return SCALE_EMULATE_OFF;
 	policy = pipeline_scaling_policy(&d->object.tick->active);
@@ -27,7 +27,7 @@ target_emulation(const struct target_ctx *d)
 struct value
 target_with_query_replicas(const struct target_ctx *d, struct value replicas)
 {
-	struct value list = d->object.target->spec.metrics;
+	struct value list = d->object.tracked;
 	uint32_t ready = d->in.ready_known ? d->in.ready : d->in.observed;
 
 	for (uint32_t i = 0; i < list.len; i++) {
@@ -61,7 +61,7 @@ target_emulate_hpa(struct target_ctx *d)
 
 	in->propose = NULL;
 	in->signal = NULL;
-	if (n_results < d->object.target->spec.metrics.len) {
+	if (n_results < d->object.tracked.len) {
 		in->hpa_abstains = evidence->missing_metrics != NULL;
 		for (uint32_t i = 0; i < n_results; i++)
 			in->hpa_abstains &= value_to_double(results.pairs[i].val) < in->desired;

@@ -42,6 +42,7 @@ struct target_ctx { /* The context of one target at one tick. */
 	VEC(struct target_sample) samples;
 	struct value sampled; /* Their values by name, or undefined. */
 	struct value measured_cpu; /* cpu_avg before its correction, if any. */
+	struct value inverse; /* The result of scaling_spec_inverse(). */
 	double load; /* Factor for per-replica metrics in a backtest; 0 = none. */
 };
 /* Fills the guards' input from the spec, the settings and the tick. */

@@ -148,14 +148,11 @@ is_excused(const struct survey *s, const struct builtin *builtin)
 static bool
 is_in_spec(const struct survey *s, const struct builtin *builtin)
 {
-	struct value list = s->d->object.target->spec.metrics;
 	struct metric_entry entry;
 
-	for (uint32_t i = 0; list.tag == VALUE_ARRAY && i < list.len; i++) {
-		metric_entry_read(list.items[i], &entry);
+	for (uint32_t i = 0; metric_entry_at(s->d->object.tracked, i, &entry); i++)
 		if (str_eq_c(metric_entry_name(s->d->object.arena, &entry), builtin->name))
 			return true;
-	}
 	return false;
 }
 
@@ -319,7 +316,7 @@ target_add_metric_status(struct target_ctx *d)
 		.metrics = value_get(d->input, value_string_c("metrics")),
 		.queries = object->queries,
 		.at_zero = d->in.observed_known && d->in.observed == 0,
-		.may_use_resources = object->target->spec.metrics.len == 0 ||
+		.may_use_resources = object->tracked.len == 0 ||
 		    value_defined(object->target->spec.slo),
 		.pairs = arena_array(arena, STATUS_MAX, sizeof(*s.pairs)) };
 

@@ -149,7 +149,7 @@ target_observe_sample(struct target_ctx *d, const struct scale_decision *decisio
 {
 	const struct row_target *target = d->object.target;
 	const struct scale_input *in = &d->in;
-	struct value entries = target->spec.metrics;
+	struct value entries = d->object.tracked;
 	uint32_t n_entries = entries.tag == VALUE_ARRAY ? entries.len : 0;
 	struct observe_sample s = { .known = true,
 		.reason = find_gap(d),

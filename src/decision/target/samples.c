@@ -42,23 +42,21 @@ spec_names_source(const struct target_ctx *d, const char *name)
 
 	if (value_defined(value_get(d->object.queries, value_string_c(name))))
 		return true;
-	for (uint32_t i = 0; list.tag == VALUE_ARRAY && i < list.len; i++) {
-		metric_entry_read(list.items[i], &entry);
-		if (entry.from != METRIC_FROM_AGENTS && metric_entry_has_target(&entry) &&
+	for (uint32_t i = 0; metric_entry_at(list, i, &entry); i++)
+		if (entry.from != METRIC_FROM_AGENTS && !metric_entry_only_counts_calls(&entry) &&
 		    (entry.from != METRIC_FROM_RESOURCE || is_on_kubernetes(d)) &&
 		    str_eq_c(metric_entry_name(d->object.arena, &entry), name))
 			return true;
-	}
 	return false;
 }
 
-/* Returns true if an entry of the spec asks for the value that agents report. */
+/* Returns true if a goal of the spec refers to the value that agents report. */
 static bool
 spec_names_reports(const struct target_ctx *d, struct str name)
 {
 	struct metric_entry entry = scaling_spec_entry(&d->object.target->spec, name);
 
-	return entry.name.len != 0 && entry.from == METRIC_FROM_AGENTS;
+	return entry.from == METRIC_FROM_AGENTS && !metric_entry_is_input_only(&entry);
 }
 
 /* Returns true if reports are not the source of cpu_avg or memory_avg. */
@@ -126,17 +124,11 @@ has_other_source(const struct target_ctx *d, struct str name)
 	    (sums->memory_n != 0 && str_eq_c(name, "memory_avg"));
 }
 
-static bool
-is_mean(const struct metric_entry *entry)
-{
-	return entry->from == METRIC_FROM_RESOURCE || value_defined(entry->average);
-}
-
 /* Returns true if agents may report the entry's metric outside Kubernetes as well. */
 static bool
 is_also_reported(const struct metric_entry *entry, struct str name)
 {
-	return (entry->from == METRIC_FROM_RESOURCE || !metric_entry_has_target(entry)) &&
+	return (entry->from == METRIC_FROM_RESOURCE || metric_entry_only_counts_calls(entry)) &&
 	    metric_name_is_builtin(name);
 }
 
@@ -171,12 +163,12 @@ sample_read(struct target_ctx *d, const struct metric_entry *entry, struct value
 		ret->error = "the agent has not read it for a minute";
 	else if (sample.error.len != 0)
 		ret->error = one_line(d->object.arena, sample.error);
-	divisor = value_defined(entry->average) ? (double)sample.pods * 1000 :
-	    entry->from == METRIC_FROM_RESOURCE ? (double)sample.requests : 1000;
+	divisor = entry->from == METRIC_FROM_RESOURCE && !value_defined(entry->average) ?
+	    (double)sample.requests : ret->is_mean ? (double)sample.pods * 1000 : 1000;
 	if (ret->error != NULL || divisor == 0)
 		return;
 	value = (double)sample.sum / divisor;
-	if (str_eq_c(ret->name, "cpu_avg") && is_mean(entry))
+	if (str_eq_c(ret->name, "cpu_avg") && metric_entry_is_mean(entry))
 		convert_cpu(d, &sample, &value);
 	ret->value = metric_round(d->object.arena, value);
 	/* A sample without pods is treated like a query result. */
@@ -202,7 +194,7 @@ sample_add(struct target_ctx *d, const struct pipeline_observed *observed, struc
 {
 	struct arena *arena = d->object.arena;
 	struct target_sample sample = { .name = metric_entry_name(arena, entry),
-		.source = entry->from, .age_s = -1, .is_mean = is_mean(entry),
+		.source = entry->from, .age_s = -1, .is_mean = metric_entry_is_mean(entry),
 		.value = VALUE_NIL };
 	struct value name = value_string(sample.name), raw = value_get(all, name);
 	bool needs_pods = metric_traits[entry->from].shape == METRIC_SHAPE_PER_POD;
@@ -260,11 +252,9 @@ target_read_samples(struct target_ctx *d, const struct pipeline_observed *observ
 	struct value all = d->raw_samples;
 	struct metric_entry entry;
 
-	for (uint32_t i = 0; list.tag == VALUE_ARRAY && i < list.len; i++) {
-		metric_entry_read(list.items[i], &entry);
+	for (uint32_t i = 0; metric_entry_at(list, i, &entry); i++)
 		if (metric_is_sampled(entry.from))
 			sample_add(d, observed, all, &entry, true);
-	}
 	for (int i = 0; value_defined(all) && i < 2; i++) {
 		entry = (struct metric_entry){ .from = METRIC_FROM_RESOURCE,
 			.resource = i == 0 ? STR("cpu") : STR("memory") };

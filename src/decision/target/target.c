@@ -202,16 +202,12 @@ surge_scales_out(const struct target_ctx *d, const struct scale_decision *decisi
 static struct value
 scale_by_load(struct target_ctx *d, struct value metrics, double load)
 {
-	const struct setting_metrics *known = &d->settings.metrics;
-	size_t i;
-
-	for (i = 0; i < known->n; i++) {
-		struct value name = value_string(known->rows[i].name);
+	for (uint32_t i = 0; i < d->inverse.len; i++) {
+		struct value name = d->inverse.items[i];
 		const struct value *v = value_object_get(metrics, name);
 		double value;
 
-		if (!known->rows[i].inverse || v == NULL ||
-		    !value_is_number(*v))
+		if (v == NULL || !value_is_number(*v))
 			continue;
 		value = value_to_double(*v) * load;
 		if (isfinite(value))
@@ -421,8 +417,10 @@ target_begin(struct target_ctx *d, uint32_t desired)
 	in->max = MAX(clamp_replicas(spec->max), in->min);
 	in->desired = desired;
 	in->observe = spec->mode == ROW_OBSERVE;
-	in->has_metric_source = spec->queries.len != 0 || spec->gauges.len != 0 ||
-	    spec->metrics.len != 0 || spec->service.len != 0 || spec->histogram.len != 0;
+	in->has_metric_source = spec->metrics.len != 0 || spec->service.len != 0 ||
+	    spec->histogram.len != 0;
+	d->inverse = scaling_spec_inverse(object->arena, spec);
+	in->lacks_inverse_metric = d->inverse.len == 0;
 	in->rate_activation = rate_activation(spec);
 	in->emulate = target_emulation(d);
 	in->metric = metric;

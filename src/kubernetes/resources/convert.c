@@ -8,15 +8,6 @@ enum { RENAME_DEPTH_MAX = 8 }; /* No valid spec has fields this deep. */
 
 enum direction { TO_SPEC, TO_RESOURCE };
 
-/* Top-level fields that are not renamed mechanically, indexed by direction. An
- * empty name means that the field does not exist on that side. */
-static const char *const irregular_fields[][2] = {
-	{ "min", "minReplicas" },
-	{ "max", "maxReplicas" },
-	{ "actuator", "" },
-	{ "", "scaleTargetRef" },
-};
-
 /* Kinds whose names other projects reuse, and the group that the bare name means. */
 static const struct {
 	const char *kind, *group;
@@ -39,11 +30,11 @@ to_upper(char c)
 	return (char)(c >= 'a' && c <= 'z' ? c - 'a' + 'A' : c);
 }
 
-bool
-custom_resource_field_is_verbatim(struct str field)
+/* Returns true if the keys inside `field` are data, which is not renamed. */
+static bool
+is_verbatim(struct str field)
 {
-	static const char *const fields[] = { "parameters", "labels",
-		"queries", "gauges", "custom" };
+	static const char *const fields[] = { "parameters", "labels", "custom" };
 
 	for (size_t i = 0; i < ARRAY_LEN(fields); i++)
 		if (str_eq_c(field, fields[i]))
@@ -52,14 +43,11 @@ custom_resource_field_is_verbatim(struct str field)
 }
 
 static struct str
-field_rename(struct arena *arena, struct str field, bool top_level, enum direction to)
+field_rename(struct arena *arena, struct str field, enum direction to)
 {
 	char *name = arena_array(arena, field.len + 1, 2);
 	size_t n = 0;
 
-	for (size_t i = 0; top_level && i < ARRAY_LEN(irregular_fields); i++)
-		if (field.len != 0 && str_eq_c(field, irregular_fields[i][!to]))
-			return str_from_c(irregular_fields[i][to]);
 	for (size_t i = 0; i < field.len; i++) {
 		char c = field.p[i];
 
@@ -75,16 +63,15 @@ field_rename(struct arena *arena, struct str field, bool top_level, enum directi
 }
 
 struct str
-custom_resource_field_name(struct arena *arena, struct str field, bool top_level)
+custom_resource_field_name(struct arena *arena, struct str field)
 {
-	return field_rename(arena, field, top_level, TO_RESOURCE);
+	return field_rename(arena, field, TO_RESOURCE);
 }
 
 static struct value
 fields_rename(struct arena *arena, struct value v, unsigned depth, enum direction to)
 {
 	struct value_pair *pairs;
-	size_t n = 0;
 
 	if (depth == RENAME_DEPTH_MAX || !value_is_collection(v))
 		return v;
@@ -97,35 +84,18 @@ fields_rename(struct arena *arena, struct value v, unsigned depth, enum directio
 	}
 	pairs = arena_array(arena, v.len, sizeof(*pairs));
 	for (uint32_t i = 0; i < v.len; i++) {
-		struct str name = field_rename(arena, value_str(v.pairs[i].key),
-		    depth == 0, to);
+		struct str name = field_rename(arena, value_str(v.pairs[i].key), to);
 
-		if (name.len != 0)
-			pairs[n++] = (struct value_pair){ value_string(name),
-				custom_resource_field_is_verbatim(name) ? v.pairs[i].val :
-				fields_rename(arena, v.pairs[i].val, depth + 1, to) };
+		pairs[i] = (struct value_pair){ value_string(name), is_verbatim(name) ?
+			v.pairs[i].val : fields_rename(arena, v.pairs[i].val, depth + 1, to) };
 	}
-	return value_object_from(pairs, n);
+	return value_object_from(pairs, v.len);
 }
 
 static struct str
 text_or(struct value v, const char *fallback)
 {
 	return v.tag == VALUE_STRING && v.len != 0 ? value_str(v) : str_from_c(fallback);
-}
-
-static struct value
-spec_convert(struct arena *arena, struct value spec, enum direction to)
-{
-	struct str mode = text_or(wire_get(spec, "mode"), "");
-	char *word = arena_strndup(arena, mode.p, mode.len);
-
-	spec = fields_rename(arena, spec, 0, to);
-	if (mode.len == 0)
-		return spec;
-	word[0] = to == TO_SPEC ? to_lower(word[0]) : to_upper(word[0]);
-	return value_object_with(arena, spec, value_string_c("mode"),
-	    value_string(str_from(word, mode.len)));
 }
 
 /* Returns true if `name` cannot change the structure of the key that it is put in. */
@@ -211,7 +181,8 @@ custom_resource_to_spec(struct arena *arena, enum custom_resource_kind kind,
 	if (target && (!is_key_part(key_kind) || str_eq_c(key_kind, "circuit")))
 		return err_set(diag, ERR_INVAL, "spec.scaleTargetRef.kind: expected the "
 		    "kind of a workload, such as Deployment");
-	spec = spec_convert(arena, spec, TO_SPEC);
+	spec = fields_rename(arena, value_object_without(arena, spec,
+	    value_string_c("scaleTargetRef")), 0, TO_SPEC);
 	e = dependencies_qualify(arena, prefix, &spec, diag);
 	if (e != OK)
 		return e;
@@ -228,7 +199,8 @@ custom_resource_from_spec(struct arena *arena, struct value spec)
 {
 	struct value keys = wire_get(spec, "depends_on"), *names;
 
-	spec = spec_convert(arena, spec, TO_RESOURCE);
+	spec = fields_rename(arena, value_object_without(arena, spec,
+	    value_string_c("actuator")), 0, TO_RESOURCE);
 	if (keys.tag != VALUE_ARRAY)
 		return spec;
 	names = arena_array(arena, keys.len, sizeof(*names));

@@ -1,8 +1,8 @@
 /* Conversion between Regent's custom resources and target or circuit specs.
  *
  * The spec of a custom resource is the spec of `regent apply` with its field
- * names in camelCase. convert.c lists the exceptions. All functions are
- * thread-safe, and their results live in `arena` and borrow from the input. */
+ * names in camelCase. It has `scaleTargetRef` instead of `actuator`. All functions
+ * are thread-safe, and their results live in `arena` and borrow from the input. */
 #pragma once
 
 #include "value/value.h"
@@ -25,10 +25,5 @@ MUST_CHECK enum err custom_resource_to_spec(struct arena *arena,
  * target's `scaleTargetRef`. */
 struct value custom_resource_from_spec(struct arena *arena, struct value spec);
 
-/* Returns the name that a field of a spec has in a custom resource, or an empty
- * string if it has none. `top_level` is false for the fields of nested objects. */
-struct str custom_resource_field_name(struct arena *arena, struct str field,
-    bool top_level);
-
-/* Returns true if the keys inside `field` are data, which is not renamed. */
-bool custom_resource_field_is_verbatim(struct str field);
+/* Returns the name that a field of a spec has in a custom resource. */
+struct str custom_resource_field_name(struct arena *arena, struct str field);

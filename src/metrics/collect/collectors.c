@@ -43,7 +43,7 @@ const char collectors_example[] =
     "#    - {match: shop.*.ok, target: $1, signal: requests}\n"
     "#    - {match: shop.*.failed, target: $1, signal: failures}\n"
     "#    - {match: mail.waiting, target: mailer, signal: gauge,\n"
-    "#       name: queue_depth}     # merged as set in the target's `gauges`\n"
+    "#       name: queue_depth}     # needs an entry in the target's `metrics`\n"
     "#    - {match: shop.latency, tags: {to: payments*}, circuit: payments,\n"
     "#       signal: calls, slow_call_duration: 500ms}\n"
     "#  scrape:                       # Prometheus text or OpenMetrics\n"

@@ -5,6 +5,7 @@
  *
  * Decisions, the audit log and the change feed are omitted, because they
  * describe this cluster's own history. The only secrets are the webhook URLs. */
+#include "api/row/spec.h"
 #include "storage/state/data_history.h"
 #include "storage/state/internal.h"
 #include "storage/state/notify/receivers.h"
@@ -468,7 +469,7 @@ verify_target(struct verifier *v, struct value value, struct store_key *ret)
 	if (e == OK)
 		e = require_region(v, key.region);
 	if (e == OK)
-		e = state_check_target(row.spec.raw, v->diag);
+		e = spec_check(ROW_TARGET, row.spec.raw, v->diag);
 	if (e != OK)
 		return e;
 	*ret = key_from_object(&key);
@@ -487,7 +488,7 @@ verify_circuit(struct verifier *v, struct value value, struct store_key *ret)
 	if (e == OK)
 		e = require_region(v, key.region);
 	if (e == OK)
-		e = state_check_circuit(row.spec.raw, v->diag);
+		e = spec_check(ROW_CIRCUIT, row.spec.raw, v->diag);
 	if (e != OK)
 		return e;
 	*ret = key_from_object(&key);

@@ -160,8 +160,7 @@ has_kubernetes_spec(const struct state_command *c)
 
 	args_put_target_read(c->args, &put);
 	args_pin_target_read(c->args, &pin);
-	return value_defined(pin.allow_zero) || value_defined(put.yield_name) ||
-	    (c->kind == STATE_PUT_TARGET && !scaling_spec_is_legacy(put.spec));
+	return value_defined(pin.allow_zero) || value_defined(put.yield_name);
 }
 
 unsigned

@@ -174,13 +174,6 @@ bool state_principal_is_oidc(struct str principal);
  * ("root@1"). */
 MUST_CHECK enum err state_principal_check(struct str principal, struct diag *diag);
 
-/* Validates a target spec against spec.def before it is proposed. Returns
- * ERR_INVAL, naming the field and suggesting a similar one if it is unknown. */
-MUST_CHECK enum err state_check_target(struct value spec, struct diag *diag);
-
-/* Validates a circuit spec, like state_check_target(). */
-MUST_CHECK enum err state_check_circuit(struct value spec, struct diag *diag);
-
 /* Returns true once a decision or override has set the replica count. Until
  * then the spec's `replicas` applies. */
 bool state_is_decided(const struct row_target *target);

@@ -33,8 +33,8 @@ def _target(name, rate, cpu=True, **spec):
     return {"row": row, "rate": rate, "cpu": cpu, "latency_ms": 40, "errors": 0.001}
 
 
-def _circuit(name, rate, latency_ms, errors):
-    row = {"key": f"eu/shop/circuit/{name}", "spec": {"service": name}}
+def _circuit(name, strategy, rate, latency_ms, errors):
+    row = {"key": f"eu/shop/circuit/{name}", "spec": {"service": name, "strategy": strategy}}
     return {"row": row, "rate": rate, "latency_ms": latency_ms, "errors": errors}
 
 
@@ -43,9 +43,10 @@ def _region(path, targets, data, strategy):
     files = {name: f"{path}/{name}", "thresholds": "lib/thresholds",
              "circuit_breaker": "circuit_breaker/circuit_breaker"}
     modules = {module: (TOP / f"policies/{file}.rego").read_text() for module, file in files.items()}
-    circuits = [_circuit("payments", 90, 120, 0.004), _circuit("stock", 300, 30, 0.001),
-                _circuit("mail", 24, 250, 0.008)]
-    settings = {"targets": {"*": {}}, "circuits": {"*": {"strategy": strategy}}}
+    circuits = [_circuit("payments", strategy, 90, 120, 0.004),
+                _circuit("stock", strategy, 300, 30, 0.001),
+                _circuit("mail", strategy, 24, 250, 0.008)]
+    settings = {"targets": {"*": {}}, "circuits": {"*": {}}}
     return Region(name, targets + circuits, {
         "modules": {**modules, "call_settings": CALL_SETTINGS},
         "data": {"timeouts": {"payments": 1000, "stock": 300, "mail": 2000}, "regent": settings,

@@ -424,7 +424,7 @@ out_of_range_observation_is_ignored(void **state)
 	fixture_stop(&fixture);
 }
 
-/* The target's hook_ms applies only to scale runs. */
+/* The target's hook_timeout applies only to scale runs. */
 static void
 target_timeout_does_not_limit_observer(void **state)
 {
@@ -436,7 +436,7 @@ target_timeout_does_not_limit_observer(void **state)
 	fixture.config.observe_command = shell(&fixture, observe_argv,
 	    "sleep 0.3; echo '{\"replicas\":4}'");
 	fixture_open(&fixture);
-	decide(&fixture, 4, 7, ",\"hook_ms\":100");
+	decide(&fixture, 4, 7, ",\"hook_timeout\":\"100ms\"");
 	fixture_run_until(&fixture, was_observed);
 	fixture_stop(&fixture);
 }

@@ -207,7 +207,7 @@ local_breaker_supplies_policy_input(void **state)
 	    "input.metrics.error_rate])\n",
 	    "{\"state\":\"closed\",\"mode\":\"auto\",\"generation\":0,"
 	    "\"spec\":{\"service\":\"pay\",\"scope\":\"agent\","
-	    "\"open_duration\":\"1h\",\"max_open_duration\":\"1h\"}}");
+	    "\"settings\":{\"open_duration\":\"1h\",\"max_open_duration\":\"1h\"}}}");
 	local_breaker_add_buckets(fixture->breakers,
 	    fixture_json(fixture,
 		arena_printf(fixture->arena,

@@ -20,8 +20,8 @@ begin(struct fixture *fixture, const char *on_loss, const char *mode)
 	    arena_printf(fixture->arena,
 		"[{\"kind\":\"circuit\","
 		"\"key\":\"" KEY "\",\"value\":{\"state\":\"closed\",\"mode\":"
-		"\"%s\",\"generation\":3,\"spec\":{\"open_duration\":\"4s\",\"probes\":5,"
-		"\"settings\":{\"jitter_percent\":0}}}}]",
+		"\"%s\",\"generation\":3,\"spec\":{\"settings\":{\"open_duration\":\"4s\","
+		"\"probes\":5,\"jitter_percent\":0}}}}]",
 		mode));
 	fixture_run_for(fixture, 50);
 }

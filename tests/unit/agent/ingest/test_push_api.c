@@ -15,7 +15,7 @@ static const char *const rows = "["
     "{\"kind\":\"target\",\"key\":\"" TARGET "\",\"value\":{\"desired\":3,"
     "\"revision\":2,\"spec\":{\"service\":\"shop\"}}},"
     "{\"kind\":\"target\",\"key\":\"" MAILER "\",\"value\":{\"desired\":3,"
-    "\"revision\":2,\"spec\":{\"gauges\":{\"depth\":\"sum\"}}}}]";
+    "\"revision\":2,\"spec\":{\"metrics\":[{\"name\":\"depth\",\"aggregate\":\"sum\"}]}}}]";
 
 static void
 begin(struct fixture *fixture)

@@ -587,7 +587,7 @@ put_actuator(struct env *w, const char *actuator, bool is_new)
 	uint64_t revision = ++w->revision;
 
 	row_target_read(json(w->arena, "{\"key\":\"" PAY "\",\"fence\":%d,\"changed\":{"
-	    "\"revision\":%d,\"time\":%lld},\"spec\":{\"hook_ms\":%d,\"actuator\":%s}}",
+	    "\"revision\":%d,\"time\":%lld},\"spec\":{\"hook_timeout\":\"%dms\",\"actuator\":%s}}",
 	    is_new ? 0 : (int)revision, (int)revision, (long long)(WALL_NS + w->now_ns),
 	    HOOK_MS, actuator), &w->rows[0]);
 	w->n_rows = 1;

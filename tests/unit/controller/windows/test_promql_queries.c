@@ -3,6 +3,8 @@
 #include "unit/controller/fake_http_client.h"
 #include "controller/windows/promql_queries.h"
 
+#define QUERY(name, text) "{\"name\":\"" name "\",\"query\":\"" text "\"}"
+
 enum { TICK_S = 1700000010 };
 
 static struct controller_config config = { .id = 1, .scale_ms = 10000,
@@ -26,12 +28,20 @@ end(void **state)
 	return member_close(state);
 }
 
+/* `queries` maps the names of metrics to their queries. */
 static void
 target(const char *name, const char *queries)
 {
+	struct value map = json(m.f, "%s", queries);
+	const char *entries = "";
+
+	for (uint32_t i = 0; i < map.len; i++)
+		entries = arena_printf(m.f->arena, "%s%s" QUERY(STR_FMT, STR_FMT), entries,
+		    i == 0 ? "" : ",", STR_ARG(value_str(map.pairs[i].key)),
+		    STR_ARG(value_str(map.pairs[i].val)));
 	does(m.f, STATE_PUT_TARGET, json(m.f, "{\"key\":"
 	    "\"eu/shop/deployment/%s\",\"spec\":{\"min\":1,\"max\":9,"
-	    "\"queries\":%s}}", name, queries));
+	    "\"metrics\":[%s]}}", name, entries));
 }
 
 static bool
@@ -228,7 +238,7 @@ expect_no_delay(const char *slow, const char *fast)
 {
 	for (int i = 0; i < 80; i++)
 		does(m.f, STATE_PUT_TARGET, json(m.f, "{\"key\":\"%s/b/t%d\",\"spec\":"
-		    "{\"min\":1,\"max\":9,\"queries\":{\"a\":\"%s%d\"}}}",
+		    "{\"min\":1,\"max\":9,\"metrics\":[" QUERY("a", "%s%d") "]}}",
 		    i < 40 ? slow : fast, i, i < 40 && i != 9 ? "slow" : "fast", i == 9 ? 40 : i));
 	assert_false(ready(TICK_S));
 	run_jobs();
@@ -262,7 +272,7 @@ namespaces_are_released_as_their_results_arrive(void **state)
 	put_target(m.f, "eu/none/deployment/web", 1, 9);
 	target("web", "{\"a\":\"fast\"}");
 	does(m.f, STATE_PUT_TARGET, json(m.f, "{\"key\":\"eu/blog/b/c\",\"spec\":"
-	    "{\"min\":1,\"max\":9,\"queries\":{\"a\":\"slow\"}}}"));
+	    "{\"min\":1,\"max\":9,\"metrics\":[" QUERY("a", "slow") "]}}"));
 	assert_false(ready(TICK_S));
 	assert_false(prometheus_release(m.prometheus, TICK_S * NS_PER_S));
 	run_jobs();
@@ -294,7 +304,7 @@ start_trials(const char *key)
 	int n = 0;
 
 	while (prometheus_try(m.prometheus, str_from_c(key),
-	    json(m.f, "{\"queries\":{\"a\":\"a\"}}"), on_tried, NULL) == OK)
+	    json(m.f, "{\"metrics\":[" QUERY("a", "a") "]}"), on_tried, NULL) == OK)
 		n++;
 	return n;
 }
@@ -325,7 +335,7 @@ exceeded_quota_is_recorded(void **state)
 		    arena_printf(m.f->arena, "{%s}", queries + 1));
 	}
 	does(m.f, STATE_PUT_TARGET, json(m.f, "{\"key\":\"eu/z/b/c\",\"spec\":"
-	    "{\"min\":1,\"max\":9,\"queries\":{\"a\":\"a\"}}}"));
+	    "{\"min\":1,\"max\":9,\"metrics\":[" QUERY("a", "a") "]}}"));
 	calls.busy = true;
 	assert_false(ready(TICK_S));
 	run_jobs();

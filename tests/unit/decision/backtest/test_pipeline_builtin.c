@@ -109,6 +109,7 @@ results_pass_through_the_guards(void **state)
 
 #define CIRCUIT(spec, items) "regent.pipeline({\"kind\": \"circuit\", " \
 	spec "}, [" items "])"
+#define ANY_VOLUME "\"settings\": {\"min_volume\": 1}"
 #define TICK(more) "{\"time\": 5, \"input\": {}" more "}"
 
 static const struct {
@@ -146,26 +147,28 @@ static const struct {
 	{ CIRCUIT("\"settings\": {\"probez\": 1}", ""),
 	    "circuit: unknown circuit setting \"probez\"; did you mean "
 	    "\"probes\"?" },
+	{ CIRCUIT("\"probes\": 1", ""), "under \"settings\"" },
+	{ CIRCUIT("\"scop\": \"zone\"", ""), "mean \"scope\"" },
 	{ CIRCUIT("\"scope\": \"agent\"", ""), "circuit.scope" },
 	{ CIRCUIT("\"entry\": \"nowhere\"", ""), "circuit.entry" },
 	{ CIRCUIT("\"key\": \"pay\"", TICK("")), "circuit.key" },
-	{ CIRCUIT("\"min_volume\": 1", "{\"time\": 5}"), "series[0].input" },
-	{ CIRCUIT("\"min_volume\": 1", TICK(", \"agent\": {}")),
+	{ CIRCUIT(ANY_VOLUME, "{\"time\": 5}"), "series[0].input" },
+	{ CIRCUIT(ANY_VOLUME, TICK(", \"agent\": {}")),
 	    "series[0]: unknown key \"agent\"" },
-	{ CIRCUIT("\"min_volume\": 1", TICK(", \"agents\": [1]")),
+	{ CIRCUIT(ANY_VOLUME, TICK(", \"agents\": [1]")),
 	    "series[0].agents" },
-	{ CIRCUIT("\"min_volume\": 1", TICK(", \"agents\": {\"a\": 1}")),
+	{ CIRCUIT(ANY_VOLUME, TICK(", \"agents\": {\"a\": 1}")),
 	    "series[0].agents[\"a\"]: expected an object" },
-	{ CIRCUIT("\"min_volume\": 1", TICK(", \"agents\": {\"a\": "
+	{ CIRCUIT(ANY_VOLUME, TICK(", \"agents\": {\"a\": "
 	    "{\"calls\": 1}}")), "unknown key \"calls\"" },
-	{ CIRCUIT("\"min_volume\": 1", TICK(", \"agents\": {\"a\": "
+	{ CIRCUIT(ANY_VOLUME, TICK(", \"agents\": {\"a\": "
 	    "{\"requests\": 1, \"errors\": 2}}")), "errors or slow calls exceed" },
-	{ CIRCUIT("\"min_volume\": 1", TICK(", \"agents\": {\"a\": "
+	{ CIRCUIT(ANY_VOLUME, TICK(", \"agents\": {\"a\": "
 	    "{\"requests\": 1e300}}")), "agents[\"a\"].requests: expected a "
 	    "count" },
-	{ CIRCUIT("\"min_volume\": 1", TICK(", \"probes\": {\"ok\": -1}")),
+	{ CIRCUIT(ANY_VOLUME, TICK(", \"probes\": {\"ok\": -1}")),
 	    "series[0].probes.ok: expected a count" },
-	{ CIRCUIT("\"min_volume\": 1", TICK(", \"probes\": {\"good\": 1}")),
+	{ CIRCUIT(ANY_VOLUME, TICK(", \"probes\": {\"good\": 1}")),
 	    "series[0].probes: unknown key \"good\"" },
 };
 
@@ -274,7 +277,7 @@ static const struct {
 	{ "[a.state | some a in regent.pipeline({\"kind\": \"circuit\", "
 	  "\"key\": \"eu/shop/circuit/pay\", \"service\": \"p\", "
 	  "\"zone\": \"a\", \"labels\": {\"tier\": \"1\"}, "
-	  "\"window\": \"20s\", \"entry\": \"circuit_breaker.row\"}, "
+	  "\"settings\": {\"window\": \"20s\"}, \"entry\": \"circuit_breaker.row\"}, "
 	  "[{\"time\": 5000000000, \"input\": {}, \"agents\": {\"a\": "
 	  "{\"requests\": 200, \"errors\": 50, \"slow\": 100}}}])]",
 	    "[\"half_open\"]" },

@@ -10,8 +10,8 @@
 	"{\"key\": \"" KEY "\", \"revision\": 3, \"state\": \"closed\"," \
 	" \"mode\": \"auto\", \"since\": 1600000000000000000, \"opens\": 0," \
 	" \"open_until\": 0, \"generation\": 0," \
-	" \"spec\": {\"service\": \"pay\", \"min_volume\": 50," \
-	" \"settings\": {\"open_duration\": \"5s\", \"max_open_duration\": \"1m\"," \
+	" \"spec\": {\"service\": \"pay\", \"settings\": {\"min_volume\": 50," \
+	" \"open_duration\": \"5s\", \"max_open_duration\": \"1m\"," \
 	" \"ramp_step_duration\": \"5s\"}}}"
 #define CIRCUIT "package circuit_breaker\n"
 #define BY_ERRORS CIRCUIT "open if input.metrics.error_rate >= 0.1\n" \

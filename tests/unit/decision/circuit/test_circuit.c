@@ -233,7 +233,7 @@ a_circuit_in_observe_mode_is_decided_and_freezes_nothing(void **state)
 	UNUSED(state);
 	circuit_fixture(&w, BY_ERRORS, ROW);
 	w.row = value_object_with(w.arena, w.row, value_string_c("spec"),
-	    fixture_json(&w, "{\"mode\": \"observe\", \"min_volume\": 50, "
+	    fixture_json(&w, "{\"mode\": \"observe\", \"settings\": {\"min_volume\": 50}, "
 	    "\"service\": \"pay\"}"));
 	for (i = 0; i < 60 && !opened; i++) {
 		second(&w, 3, 10, 10);

@@ -97,7 +97,7 @@ threshold_comes_from_spec_then_policy_then_default(void **state)
 	} cases[] = {
 		{ NULL, ROW_WITH(THRESHOLD), 10, "closed" },
 		{ NULL, ROW_WITH(THRESHOLD), 11, "open" },
-		{ "package other", ROW_WITH("\"settings\": {" THRESHOLD "}"), 11, "open" },
+		{ "package other", ROW_WITH(THRESHOLD), 11, "open" },
 		{ CIRCUIT "open := false", ROW_WITH(THRESHOLD), 40, "closed" },
 		{ BY_ERRORS, ROW_WITH(THRESHOLD ", \"error_percent\": 50"), 40, "closed" },
 		{ BY_ERRORS, ROW_WITH(THRESHOLD ", \"error_percent\": 2"), 3, "open" },

@@ -233,7 +233,7 @@ outlier_is_ejected_after_ineffective_trial(void **state)
 	    " \"stage\": 4, \"share\": 100, \"failures_before\": 0.5, \"failure_floor\": 0.5,"
 	    " \"next_trial\": 1700000600000000000, \"stage_since\":"
 	    " 1699999990000000000}, \"spec\": {\"each\": \"instance\","
-	    " \"min_volume\": 50}}");
+	    " \"settings\": {\"min_volume\": 50}}}");
 	for (int i = 0; i < 20; i++) {
 		called(&w, bad);
 		assert_string_equal(state_of(&w), "half_open");

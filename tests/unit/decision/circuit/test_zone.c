@@ -5,7 +5,7 @@
 	"{\"key\": \"" KEY "\", \"revision\": 3, \"state\": \"closed\"," \
 	" \"mode\": \"auto\", \"since\": 1600000000000000000, \"opens\": 0," \
 	" \"open_until\": 0, \"generation\": 0," \
-	" \"spec\": {\"scope\": \"zone\", \"min_volume\": 50}}"
+	" \"spec\": {\"scope\": \"zone\", \"settings\": {\"min_volume\": 50}}}"
 
 /* Returns 0 if the zone has no stored state. */
 static int64_t

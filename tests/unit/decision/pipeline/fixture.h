@@ -2,6 +2,11 @@
  * updated as the state machine would. */
 #pragma once
 
+/* Parts of a target's spec. */
+#define WITH_METRICS(entries) ", \"metrics\": [" entries "]"
+#define QUERIED(name, query) "{\"name\": \"" name "\", \"query\": \"" query "\"}"
+#define SUMMED(name) "{\"name\": \"" name "\", \"aggregate\": \"sum\"}"
+
 #include <stdarg.h>
 #include <stddef.h>
 #include <setjmp.h>

@@ -8,7 +8,7 @@
 	" \"spec\": {\"min\": 1, \"max\": 50}}"
 #define CIRCUIT_ROW "{\"key\": \"" CIRCUIT "\", \"revision\": 3, \"state\":" \
 	" \"closed\", \"mode\": \"auto\", \"since\": 1600000000000000000," \
-	" \"opens\": 0, \"spec\": {\"min_volume\": 10}}"
+	" \"opens\": 0, \"spec\": {\"settings\": {\"min_volume\": 10}}}"
 #define AT_ONCE "{\"regent\": {\"targets\": {\"*\": {\"scale_down\": {\"stabilization\": 0}, " \
 	"\"cooldown\": 0}}}}"
 

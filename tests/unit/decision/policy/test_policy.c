@@ -128,8 +128,8 @@ a_circuits_settings_can_be_read_without_a_tick(void **state)
 	UNUSED(state);
 	fixture_init(&w, "package nothing", data, ROW);
 	pipeline_breaker_settings(w.tick.active.policy, STR("eu/shop/circuit/pay"),
-	    fixture_json(&w, "{\"window\": \"20s\", "
-	    "\"settings\": {\"trip_failures\": 9}}"), &settings);
+	    fixture_json(&w, "{\"settings\": {\"window\": \"20s\", "
+	    "\"trip_failures\": 9}}"), &settings);
 	assert_int_equal(settings.open_ms, 2000);
 	assert_int_equal(settings.permits, 6);
 	assert_int_equal(settings.jitter, 0);
@@ -155,14 +155,17 @@ an_operators_spec_is_checked(void **state)
 		{ ROW_TARGET, "{\"min\": 1, \"max\": 3}", NULL },
 		{ ROW_TARGET, "{\"settings\": {\"scale_up\": {\"tolerance\": 5}}}", NULL },
 		{ ROW_TARGET, "{\"settings\": {\"up_tolerence\": 5}}", "scale_up.tolerance" },
-		{ ROW_TARGET, "{\"min\": 4, \"max\": 3}", "min 4 is greater "
-		    "than max 3" },
+		{ ROW_TARGET, "{\"min\": 4, \"max\": 3}", "min (4) is above max (3)" },
 		{ ROW_TARGET, "{\"min\": -1}", "min" },
 		{ ROW_TARGET, "{\"max\": 100001}", "max" },
-		{ ROW_TARGET, "[]", "object" },
-		{ ROW_CIRCUIT, "{\"window\": \"20s\", \"settings\": {\"probes\": 3}}",
+		{ ROW_TARGET, "[]", "a map" },
+		{ ROW_CIRCUIT, "{\"settings\": {\"window\": \"20s\", \"probes\": 3}}",
 		    NULL },
-		{ ROW_CIRCUIT, "{\"window\": \"5s\"}", "window" },
+		{ ROW_CIRCUIT, "{\"settings\": {\"window\": \"5s\"}}", "window" },
+		{ ROW_CIRCUIT, "{\"window\": \"20s\"}", "under \"settings\"" },
+		{ ROW_TARGET, "{\"scale_down\": {}}", "under \"settings\"" },
+		{ ROW_CIRCUIT, "{\"settings\": {\"strategy\": \"threshold\"}}", "top level" },
+		{ ROW_TARGET, "{\"settings\": {\"metrics\": {}}}", "top level" },
 		{ ROW_CIRCUIT, "{\"settings\": {\"probe\": 3}}", "probes" },
 		{ ROW_CIRCUIT, "{\"settings\": {\"probes\": 0}}", "probes" },
 	};
@@ -172,7 +175,7 @@ an_operators_spec_is_checked(void **state)
 	fixture_init(&w, NULL, NULL, ROW);
 	for (size_t i = 0; i < ARRAY_LEN(specs); i++) {
 		struct diag diag = { 0 };
-		enum err e = pipeline_check_spec(specs[i].kind,
+		enum err e = pipeline_check_test_spec(w.arena, specs[i].kind,
 		    fixture_json(&w, specs[i].spec), &diag);
 
 		assert_int_equal(e, specs[i].text == NULL ? OK : ERR_INVAL);

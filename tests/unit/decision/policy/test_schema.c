@@ -54,7 +54,6 @@ settings_are_checked_alike(void **state)
 		{ "{}", true },
 		{ "{\"targets\": {\"*\": {\"metric_delay\": \"auto\", \"cooldown\": 0,"
 		  " \"scale_down\": {\"stabilization\": \"1m\"}, \"required_proposals\": [\"cpu\"],"
-		  " \"metrics\": {\"cpu_avg\": {\"inverse\": true}},"
 		  " \"schedule\": [{\"time_zone\": \"UTC\","
 		  " \"days\": [\"mon\"], \"from\": \"08:00\", \"to\":"
 		  " \"18:00\", \"min\": 3}]}},"
@@ -75,7 +74,7 @@ settings_are_checked_alike(void **state)
 		{ "{\"targets\": {\"*\": {\"cooldown\": 300}}}", false },
 		{ "{\"targets\": {\"*\": {\"cooldown\": \"auto\"}}}", false },
 		{ "{\"targets\": {\"*\": {\"scale_to_zero\": \"true\"}}}", false },
-		{ "{\"targets\": {\"*\": {\"metrics\": {\"x\": {\"up\": 1}}}}}",
+		{ "{\"targets\": {\"*\": {\"schedule\": [{\"min\": 1, \"up\": 1}]}}}",
 		    false },
 		{ "{\"targets\": {\"*\": {\"schedule\": [{\"time_zone\":"
 		  " \"UTC\"}]}}}",

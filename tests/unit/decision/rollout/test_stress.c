@@ -12,6 +12,7 @@
 #define CALLS "\"request_rate\": 300, \"error_rate\": 0.001, \"slow_rate\": 0, " \
 	"\"rejected_rate\": 0, \"p99_latency_ms\": 120"
 #define LIVE "\"metrics\": {\"cpu_avg\": 0.65, " CALLS "}"
+#define THRESHOLD "{\"strategy\": \"threshold\"}"
 #define PEAK "peak and trough"
 #define HOUR "time.clock(time.now_ns())[0]"
 
@@ -27,6 +28,7 @@ struct change {
 	const char *scenario; /* In which it fails; "" if it passes. */
 	const char *from, *to; /* A replacement in the sources. */
 	const char *data; /* Merged into the data. */
+	const char *spec; /* Replaces the spec. */
 	const char *summary;
 	uint64_t fuel;
 	bool held; /* It is inconclusive instead of failed. */
@@ -91,7 +93,8 @@ begin(struct fixture *w, const struct setup *setup)
 {
 	fixture_init(w, NULL, NULL, "{}");
 	w->row = fixture_json(w, setup->kind == ROW_CIRCUIT ?
-	    "{\"key\": \"eu/shop/circuit/pay\", \"spec\": {}}" :
+	    arena_printf(w->arena, "{\"key\": \"eu/shop/circuit/pay\", \"spec\": %s}",
+		setup->spec == NULL ? "{}" : setup->spec) :
 	    arena_printf(w->arena, "{\"key\": \"eu/shop/deployment/web\", \"desired\": 6, "
 		"\"spec\": {\"min\": 1, \"max\": 200%s}}", or_empty(setup->spec)));
 	w->policy = compile(w, setup, &(struct change){ .scenario = "" });
@@ -106,6 +109,7 @@ run(struct fixture *w, const struct setup *setup, const struct change *change)
 	stress_test(&(struct stress_subject){ .tick = &w->tick, .kind = setup->kind,
 	    .active = { .policy = w->policy, .version = 1, .activation = 1 },
 	    .candidate = { .policy = candidate, .version = 2, .activation = 2 }, .row = w->row,
+	    .candidate_spec = change->spec == NULL ? VALUE_UNDEF : fixture_json(w, change->spec),
 	    .fuel = change->fuel, .input = setup->input == NULL ? VALUE_UNDEF :
 		fixture_json(w, arena_printf(w->arena, "{%s}", setup->input)) },
 	    w->arena, &result);
@@ -290,7 +294,7 @@ circuits_must_open_stay_closed_and_recover(void **state)
 		.files = { "circuit_breaker/circuit_breaker", "lib/thresholds" } };
 
 	UNUSED(state);
-	for (int i = 0; i < 2; i++, setup.data = CIRCUITS("\"strategy\": \"threshold\""))
+	for (int i = 0; i < 2; i++, setup.spec = THRESHOLD)
 		CHECK(&setup, { "major failure", "rate\": 0.1", .to = "rate\": 1" },
 		    { "background errors", "rate\": 0.1", .to = "rate\": 0.01" },
 		    { "slow dependency", "failing if too_slow", .to = "" },
@@ -304,13 +308,14 @@ circuits_must_open_stay_closed_and_recover(void **state)
 		    { "slow dependency", .data = CIRCUITS("\"slow_call_duration\": \"50s\"") },
 		    { i == 0 ? "partial failure" : "major failure",
 			.data = CIRCUITS("\"window\": \"5m\"") },
-		    { "recovery", .data = CIRCUITS("\"probe_timeout\": \"1s\", "
-			"\"strategy\": \"threshold\"") },
+		    { "recovery", .data = CIRCUITS("\"probe_timeout\": \"1s\""),
+			.spec = THRESHOLD },
 		    { "recovery", .data = CIRCUITS("\"open_duration\": \"50s\"") },
 		    { "recovery", .data = CIRCUITS("\"ramp_step_duration\": \"50s\"") },
 		    { "", "rate\": 0.1", .to = "rate\": 0.12" },
 		    { "", "rate\": 0.1", .to = "rate\": 0.05" },
 		    { "", .data = CIRCUITS("\"open_duration\": \"10s\", \"min_volume\": 200") });
+	setup.spec = NULL;
 	setup.data = "{\"thresholds\": {\"circuit_error_rate\": 0.28}}";
 	CHECK(&setup, { "", .data = "{\"thresholds\": {\"circuit_error_rate\": 0.33}}" });
 }
@@ -322,7 +327,7 @@ weaker_protection_of_a_dependency_needs_a_review(void **state)
 		.rules = "open := input.metrics.error_rate > 0.1\nsettings := {\"timeout\": \"2s\"}" };
 
 	UNUSED(state);
-	CHECK(&setup, { "overload", .data = CIRCUITS("\"strategy\": \"threshold\""), .held = true },
+	CHECK(&setup, { "overload", .spec = THRESHOLD, .held = true },
 	    { "probes", .data = CIRCUITS("\"probes\": 100"), .held = true },
 	    { "call settings", "2s", "20s", .held = true },
 	    { "call settings", "settings", "unused", .held = true }, { "", "2s", .to = "6s" },
@@ -354,7 +359,6 @@ static struct value
 other_value(struct fixture *w, const struct setting_info *info)
 {
 	static const char *const lists[][2] = { { "required_proposals", "[\"a\"]" },
-		{ "metrics", "{\"a\": {\"inverse\": true}}" },
 		{ "schedule", "[{\"from\": \"08:00\", \"to\": \"09:00\", \"min\": 2}]" } };
 	char *path = arena_strdup(w->arena, info->name), *dot = strchr(path, '.');
 	/* Large values keep the pairs in order, such as open_duration and max_open_duration. */
@@ -407,6 +411,10 @@ summary_lists_every_changed_setting(void **state)
 	for (const struct call_field *f = call_fields; f->name != NULL; f++)
 		if (f->type != CALL_FIELD_GROUP)
 			assert_listed(&w, changes, f->path);
+	after = (struct object_version){
+		.spec = fixture_json(&w, "{\"strategy\": \"threshold\", \"error_percent\": 5}") };
+	assert_string_equal(setting_changes(ROW_CIRCUIT, STR("eu/a/b/c"), &before, &after, w.arena),
+	    "strategy adaptive -> threshold, error_percent 0 -> 5, ramp_step_duration auto -> 0s");
 	fixture_fini(&w);
 }
 

@@ -247,13 +247,12 @@ scale_in_stops_before_triggering_scale_out(void **state)
 static void
 a_projection_needs_a_metric_that_is_inverse_to_size(void **state)
 {
-	struct scale_metric flat = { .name = { "cpu_avg", 7 } };
 	struct bench b;
 
 	UNUSED(state);
 	bench_init(&b, 10);
 	b.settings.scale_in_check = 1;
-	b.settings.metrics = (struct setting_metrics){ &flat, 1 };
+	b.input.lacks_inverse_metric = true;
 	b.per_replica = 0.6;
 	b.cpu_avg = 0.3;
 	assert_int_equal(propose_count(&b, 2), 2);

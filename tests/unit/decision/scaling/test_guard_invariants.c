@@ -22,7 +22,6 @@ struct fixture {
 	/* Variants: with missing agents imputed, without the worst calls, and
 	 * without utilization. */
 	struct policy otherwise;
-	struct scale_metric metrics[2];
 	double values[2]; /* Negative means that the metric is missing. */
 	bool missing; /* One of several proposals is missing. */
 };
@@ -70,9 +69,10 @@ static bool
 metric_of(void *ctx, struct str name, double *ret)
 {
 	const struct fixture *f = ctx;
+	static const char *const names[] = { "cpu_avg", "queue" };
 
-	for (size_t i = 0; i < ARRAY_LEN(f->metrics); i++)
-		if (str_eq(f->metrics[i].name, name) && f->values[i] >= 0) {
+	for (size_t i = 0; i < ARRAY_LEN(names); i++)
+		if (str_eq_c(name, names[i]) && f->values[i] >= 0) {
 			*ret = f->values[i];
 			return true;
 		}
@@ -136,20 +136,6 @@ settings_any(struct scale_settings *s, struct rng *rng)
 	ANY(scale_to_zero, 1, 2)
 #undef ANY
 	s->progress_s = MAX(s->progress_s, 1);
-}
-
-/* Half of the targets have no `metrics` setting. */
-static void
-metrics_any(struct fixture *f, struct rng *rng)
-{
-	static const struct str names[] = { { "cpu_avg", 7 }, { "queue", 5 } };
-
-	for (size_t i = 0; i < ARRAY_LEN(f->metrics); i++)
-		f->metrics[i] = (struct scale_metric){ .name = names[i],
-			.inverse = rng_below(rng, 2) == 0 };
-	if (rng_below(rng, 2) == 0)
-		f->b.settings.metrics = (struct setting_metrics){ f->metrics,
-			1 + rng_below(rng, ARRAY_LEN(f->metrics)) };
 }
 
 static struct policy
@@ -288,7 +274,7 @@ result_is_between_proposal_and_current_count(void **state)
 		fixture_init(&f, (enum kind)rng_below(&rng, KINDS),
 		    (uint32_t)rng_below(&rng, 30));
 		settings_any(&f.b.settings, &rng);
-		metrics_any(&f, &rng);
+		f.b.input.lacks_inverse_metric = rng_below(&rng, 5) == 0;
 		for (unsigned i = 0; i < TICKS; i++) {
 			uint32_t was = f.b.input.desired, is;
 

@@ -138,9 +138,7 @@ choices_booleans_and_auto_are_parsed(void **state)
 static void
 lists_are_replaced_as_a_whole(void **state)
 {
-	struct setting_layer *wide = layer(ROW_TARGET, "{\"metrics\": {"
-	    "\"rps\": {\"inverse\": true}},"
-	    " \"required_proposals\": [\"a\", \"b\"]}");
+	struct setting_layer *wide = layer(ROW_TARGET, "{\"required_proposals\": [\"a\", \"b\"]}");
 	struct setting_layer *narrow = layer(ROW_TARGET, "{\"required_proposals\": [\"c\"],"
 	    " \"schedule\": [{\"time_zone\": \"Europe/Berlin\", \"days\":"
 	    " [\"mon\", \"sat\"], \"from\": \"08:30\", \"to\": \"24:00\","
@@ -149,13 +147,8 @@ lists_are_replaced_as_a_whole(void **state)
 
 	UNUSED(state);
 	scale_settings_init(&s);
-	assert_int_equal(s.metrics.n, 1);
-	assert_true(str_eq(s.metrics.rows[0].name, STR("cpu_avg")));
 	scale_settings_apply(&s, wide);
 	scale_settings_apply(&s, narrow);
-	assert_int_equal(s.metrics.n, 1);
-	assert_true(str_eq(s.metrics.rows[0].name, STR("rps")));
-	assert_true(s.metrics.rows[0].inverse);
 	assert_int_equal(s.expects.n, 1);
 	assert_true(str_eq(s.expects.rows[0], STR("c")));
 	assert_int_equal(s.schedule.n, 1);
@@ -189,12 +182,6 @@ static const struct {
 	{ ROW_TARGET, "{\"scale_to_zero\": \"yes\"}", "scale_to_zero", "true or false" },
 	{ ROW_TARGET, "{\"emulate\": \"hpx\"}", "emulate", "\"hpa\"" },
 	{ ROW_TARGET, "{\"emulate\": 1}", "emulate", "did you mean" },
-	{ ROW_TARGET, "{\"metrics\": []}", "metrics", "object" },
-	{ ROW_TARGET, "{\"metrics\": {\"cpu\": {\"invers\": true}}}",
-	    "metrics[\"cpu\"]", "\"inverse\"" },
-	{ ROW_TARGET, "{\"metrics\": {\"cpu\": {\"inverse\": 1}}}",
-	    "metrics[\"cpu\"].inverse", "true or false" },
-	{ ROW_TARGET, "{\"metrics\": {\"\": {}}}", "metrics", "name" },
 	{ ROW_TARGET, "{\"required_proposals\": \"cpu\"}", "proposals", "list" },
 	{ ROW_TARGET, "{\"required_proposals\": [1]}", "proposals[0]", "name" },
 	{ ROW_TARGET, "{\"schedule\": [{\"min\": 1, \"fom\": \"08:00\"}]}",

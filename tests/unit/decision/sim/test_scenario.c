@@ -86,7 +86,7 @@ errors_name_the_key(void **state)
 		{ "scenarios: {a: 1}", "scenarios.a: must be an object" },
 		{ "scenarios: {a: {about: 1}}",
 		    "scenarios.a.about: must be a string" },
-		{ "scenarios: {a: {circuit: {window: 1s}}}",
+		{ "scenarios: {a: {circuit: {settings: {window: 1s}}}}",
 		    "scenarios.a.circuit: window: 1s is not between 10s and 1h" },
 		{ "scenarios: {a: {target: 1}}",
 		    "scenarios.a.target: must be an object" },

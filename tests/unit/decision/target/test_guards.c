@@ -142,8 +142,7 @@ stale_query_result_does_not_scale_out(void **state)
 
 		fixture_init(&w, policies[i],
 		    NOW(", \"scale_out_check\": false"),
-		    ROW("4", ", \"queries\": {\"p99_latency_ms\": "
-		    "\"q\"}"));
+		    ROW("4", WITH_METRICS(QUERIED("p99_latency_ms", "q"))));
 		w.tick.queried = fixture_json(&w, "{\"" KEY "\": "
 		    "{\"p99_latency_ms\": 1500}}");
 		for (int t = 0; t < 14; t++) {
@@ -198,8 +197,7 @@ drop_is_detected_in_queried_rate(void **state)
 			    "input.metrics.request_rate == 100",
 			    "{\"regent\": {\"targets\": {\"*\": "
 			    "{\"scale_down\": {\"stabilization\": 0}, \"traffic_drop_cooldown\": \"7m\"}}}}",
-			    ROW("6", ", \"queries\": {\"request_rate\": "
-			    "\"r\"}"));
+			    ROW("6", WITH_METRICS(QUERIED("request_rate", "r"))));
 			w.tick.queried = fixture_json(&w, arena_printf(w.arena,
 			    "{\"" KEY "\": {\"" PIPELINE_RATE "\": 100, \""
 			    PIPELINE_RATE_BEFORE "\": %s}}", cases[i].before));

@@ -90,8 +90,8 @@ input_has_age_and_source(void **state)
 	struct fixture w;
 
 	UNUSED(state);
-	fixture_init(&w, SHRINK, NOW(""), ROW("6", ", \"gauges\": {\"depth\": "
-	    "\"sum\"}, \"queries\": {\"lag\": \"sum(lag offset 2m)\"}"));
+	fixture_init(&w, SHRINK, NOW(""),
+	    ROW("6", WITH_METRICS(SUMMED("depth") ", " QUERIED("lag", "sum(lag offset 2m)"))));
 	watch(&w);
 	w.tick.queried = fixture_json(&w, "{\"" KEY "\": {\"lag\": 1}}");
 	for (int s = 20; s > 0; s--)
@@ -151,7 +151,7 @@ metric_that_stops_blocks_scale_in_until_it_returns(void **state)
 		uint32_t n;
 
 		fixture_init(&w, SHRINK, NOW(""),
-		    ROW("50", ", \"gauges\": {\"depth\": \"sum\"}"));
+		    ROW("50", WITH_METRICS(SUMMED("depth"))));
 		watch(&w);
 		n = run(&w, run(&w, 50, 3, ALL), cases[i].ticks - 1, ALL - cases[i].lost);
 		assert_int_equal(run(&w, n, 1, ALL - cases[i].lost), n);
@@ -171,7 +171,7 @@ restart_does_not_make_calls_expected(void **state)
 	struct fixture w;
 
 	UNUSED(state);
-	fixture_init(&w, SHRINK, NOW(""), ROW("50", ", \"gauges\": {\"depth\": \"sum\"}"));
+	fixture_init(&w, SHRINK, NOW(""), ROW("50", WITH_METRICS(SUMMED("depth"))));
 	watch(&w);
 	for (int tick = 0; tick < 4; tick++) {
 		int64_t now_s = fixture_now(&w);
@@ -206,7 +206,7 @@ missing_metric_does_not_block_scale_out(void **state)
 
 	UNUSED(state);
 	fixture_init(&w, SCALING "desired_replicas := 8", NOW(""),
-	    ROW("6", ", \"gauges\": {\"depth\": \"sum\"}"));
+	    ROW("6", WITH_METRICS(SUMMED("depth"))));
 	assert_int_equal(run(&w, 6, 1, CALLS), 8);
 	assert_status(&w, "depth", "{'state':'missing'}");
 	fixture_fini(&w);
@@ -255,8 +255,9 @@ idle_target_needs_no_latency(void **state)
 	fixture_fini(&w);
 	/* histogram_quantile() has no result without calls. */
 	for (int rate = 0; rate < 2; rate++) {
-		fixture_init(&w, SHRINK, NOW(""), ROW("6", ", \"queries\": "
-		    "{\"request_rate\": \"r\", \"p99_latency_ms\": \"p\"}"));
+		fixture_init(&w, SHRINK, NOW(""),
+		    ROW("6", WITH_METRICS(QUERIED("request_rate", "r") ", "
+		    QUERIED("p99_latency_ms", "p"))));
 		w.tick.queried = fixture_json(&w, arena_printf(w.arena, "{\"" KEY
 		    "\": {\"request_rate\": %d, \"" PIPELINE_RATE_BEFORE "\": 0}}", rate));
 		assert_int_equal(decide(&w, 6), rate == 0 ? 5 : 6);
@@ -312,7 +313,7 @@ struct loop { /* A closed loop in which the load changes once. */
 	int delay_s;
 	uint32_t from, to; /* The right sizes, at a utilization of 50%. */
 	double ceiling; /* The utilization saturates here. */
-	const char *spec; /* More of the spec, for the default policy; or NULL. */
+	const char *spec; /* Entries of `metrics`, for the default policy; or NULL. */
 	/* Results. */
 	uint32_t low, high, last;
 	int reached_s;
@@ -327,9 +328,9 @@ loop_run(struct loop *l)
 
 	fixture_init(&w, arena_printf(arena, SCALING "desired_replicas := "
 	    "round(input.current_replicas * input.metrics.%s / 0.5)", l->name),
-	    l->settings, arena_printf(arena, ROW("%u", "%s%s"), l->from,
+	    l->settings, arena_printf(arena, ROW("%u", WITH_METRICS("%s%s")), l->from,
 	    l->spec == NULL ? "" : l->spec, l->query == NULL ?
-	    "" : arena_printf(arena, ", \"queries\": {\"%s\": \"%s\"}", l->name, l->query)));
+	    "" : arena_printf(arena, QUERIED("%s", "%s"), l->name, l->query)));
 	if (l->spec != NULL) {
 		w.tick.active.policy = pipeline_default_policy();
 		w.tick.learn = true;
@@ -435,8 +436,7 @@ trial_outlasts_the_range_of_a_histogram(void **state)
 static void
 default_policy_does_not_overshoot_on_late_cpu(void **state)
 {
-	static const char *const specs[] = { "",
-		", \"metrics\": [{\"resource\": \"cpu\", \"utilization\": 50}]" };
+	static const char *const specs[] = { "", "{\"resource\": \"cpu\", \"utilization\": 50}, " };
 
 	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(specs); i++) {
@@ -470,7 +470,7 @@ unrelated_query_does_not_delay_agent_metrics(void **state)
 	UNUSED(state);
 	fixture_init(&w, SCALING "desired_replicas := input.current_replicas * "
 	    "input.metrics.cpu_avg * 8", NOW(""),
-	    ROW("2", ", \"queries\": {\"jobs\": \"sum(jobs)\"}"));
+	    ROW("2", WITH_METRICS(QUERIED("jobs", "sum(jobs)"))));
 	w.tick.queried = fixture_json(&w, "{\"" KEY "\": {\"jobs\": 1}}");
 	assert_int_equal(run(&w, 2, 4, CPU), 32);
 	fixture_fini(&w);
@@ -585,7 +585,7 @@ reports_count_only_where_they_are_the_source(void **state)
 		{ ROW("8", TRACKS(REPORTED_CPU, "")), USAGE(4000, 8, ""), 0.25 },
 		{ ROW("8", ""), USAGE(4000, 8, ""), 0.5 },
 		{ ROW("8", ""), FAILED, 0.25 },
-		{ ROW("8", ", \"queries\": {\"cpu_avg\": \"q\"}"), USAGE(4000, 8, ""), -1 },
+		{ ROW("8", WITH_METRICS(QUERIED("cpu_avg", "q"))), USAGE(4000, 8, ""), -1 },
 	};
 
 	UNUSED(state);
@@ -600,6 +600,36 @@ reports_count_only_where_they_are_the_source(void **state)
 		cpu = fixture_get(fixture_get(w.result.input, "metrics"), "cpu_avg");
 		if ((value_defined(cpu) ? value_to_double(cpu) : -1) != cases[i].cpu)
 			fail_msg("case %zu", i);
+		fixture_fini(&w);
+	}
+}
+
+static void
+entry_without_a_goal_is_only_input(void **state)
+{
+#define ALSO(entry) ROW("8", WITH_METRICS(entry))
+#define SAMPLE(source) "{\"m\": {\"source\": " #source ", \"sum\": 16000, \"pods\": 8}}"
+	static const struct {
+		const char *row, *samples;
+		double value;
+	} cases[] = {
+		{ ALSO("{\"name\": \"m\", \"pods\": {\"metric\": \"m\"}}"), SAMPLE(3), 2 },
+		{ ALSO("{\"name\": \"m\", \"external\": {\"metric\": \"m\"}}"), SAMPLE(5), 16 },
+		{ ALSO("{\"name\": \"m\", \"scrape\": {\"metric\": \"m\"}}"), SAMPLE(6), 16 },
+	};
+
+	UNUSED(state);
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+		struct fixture w;
+		struct value input;
+
+		fixture_init(&w, NULL, NULL, cases[i].row);
+		assert_int_equal(decide_sampled(&w, 8, 8, cases[i].samples), 8);
+		input = w.result.input;
+		assert_true(value_to_double(fixture_get(fixture_get(input, "metrics"), "m")) ==
+		    cases[i].value);
+		assert_false(value_defined(fixture_get(fixture_get(input, "spec"), "metrics")));
+		assert_int_equal(fixture_get(input, "hpa_replicas").len, 0);
 		fixture_fini(&w);
 	}
 }
@@ -718,8 +748,8 @@ report_does_not_change_a_forecast_from_queries(void **state)
 
 	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(w); i++) {
-		fixture_init(&w[i], NULL, NULL, ROW("4", ", \"slo\": {\"p99_latency\": \"1s\"}, "
-		    "\"queries\": {\"request_rate\": \"r\", \"p99_latency_ms\": \"p\"}"));
+		fixture_init(&w[i], NULL, NULL, ROW("4", ", \"slo\": {\"p99_latency\": \"1s\"}"
+		    WITH_METRICS(QUERIED("request_rate", "r") ", " QUERIED("p99_latency_ms", "p"))));
 		w[i].observed.forecaster = forecaster_new();
 		w[i].tick.learn = true;
 		w[i].tick.queried = fixture_json(&w[i],
@@ -777,6 +807,7 @@ main(void)
 		cmocka_unit_test(own_policy_gets_the_measured_load_per_ready_replica),
 		cmocka_unit_test(samples_follow_the_hpa_unless_data_is_missing),
 		cmocka_unit_test(reports_count_only_where_they_are_the_source),
+		cmocka_unit_test(entry_without_a_goal_is_only_input),
 		cmocka_unit_test(ignored_report_does_not_block_scale_in),
 		cmocka_unit_test(plugin_sample_scales_the_ready_replicas),
 		cmocka_unit_test(plugin_sample_leaves_cpu_to_the_reports),

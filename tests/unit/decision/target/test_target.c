@@ -604,8 +604,8 @@ queried(struct fixture *w, const char *answer)
 
 #define ASKING(desired) \
 	"{\"key\": \"" KEY "\", \"revision\": 7, \"desired\": " desired "," \
-	" \"spec\": {\"min\": 1, \"max\": 20, \"queries\":" \
-	" {\"queue\": \"q\", \"error_rate\": \"e\"}}}"
+	" \"spec\": {\"min\": 1, \"max\": 20" \
+	WITH_METRICS(QUERIED("queue", "q") ", " QUERIED("error_rate", "e")) "}}"
 #define BY_QUEUE SCALING "desired_replicas := input.metrics.queue / 10"
 
 static void
@@ -714,7 +714,7 @@ rejected_rate_uses_the_queried_request_rate(void **state)
 	UNUSED(state);
 	fixture_init(&w, SCALING "desired_replicas := 7", AT_ONCE,
 	    "{\"key\": \"" KEY "\", \"revision\": 7, \"desired\": 6, \"spec\": {"
-	    "\"min\": 1, \"max\": 20, \"queries\": {\"request_rate\": \"q\"}}}");
+	    "\"min\": 1, \"max\": 20" WITH_METRICS(QUERIED("request_rate", "q")) "}}");
 	busy(&w);
 	for (int64_t s = fixture_now(&w) - 60; s < fixture_now(&w); s++)
 		fixture_report(&w, "caller", &(struct metric_bucket){ .key = STR(KEY),

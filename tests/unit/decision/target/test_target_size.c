@@ -341,7 +341,7 @@ schedule_with_missing_metrics_keeps_its_size(void **state)
 	assert_int_equal(run(&w, 60, -1), 5);
 	fixture_fini(&w);
 	fixture_init(&w, NO_OPINION, "{}",
-	    ROW("2", SCHEDULE ", \"queries\": {\"depth\": \"up\"}", ""));
+	    ROW("2", SCHEDULE WITH_METRICS(QUERIED("depth", "up")), ""));
 	assert_int_equal(run(&w, 60, -1), 5);
 	fixture_fini(&w);
 }

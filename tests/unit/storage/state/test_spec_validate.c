@@ -37,7 +37,7 @@ key_needs_four_parts(void **state)
 static void
 expect_target_error(struct fixture *f, const char *spec, const char *text)
 {
-	enum err e = state_check_target(json(f, "%s", spec), &f->diag);
+	enum err e = spec_check(ROW_TARGET, json(f, "%s", spec), &f->diag);
 
 	assert_int_equal(e, text == NULL ? OK : ERR_INVAL);
 	if (text != NULL)
@@ -57,16 +57,13 @@ invalid_target_error_names_field(void **state)
 	expect_target_error(f, "{\"min\":1}", "field \"max\" is missing");
 	expect_target_error(f, "{\"min\":5,\"max\":3}", "min (5) is above max (3)");
 	expect_target_error(f, "{\"min\":1,\"mx\":3}",
-	    "unknown field \"mx\": did you mean \"max\"?");
+	    "unknown field \"mx\"; did you mean \"max\"?");
 	expect_target_error(f, "{\"min\":1,\"max\":3,\"replica\":2}",
-	    "unknown field \"replica\": did you mean \"replicas\"?");
+	    "unknown field \"replica\"; did you mean \"replicas\"?");
 	expect_target_error(f, "{\"min\":1,\"max\":3,\"maxReplicas\":2}",
-	    "unknown field \"maxReplicas\": did you mean \"max\"?");
-	expect_target_error(f, "{\"min\":1,\"max\":3,\"window\":\"30s\"}",
-	    "unknown field \"window\"; guard and breaker settings "
-	    "belong under \"settings\"");
+	    "unknown field \"maxReplicas\"; did you mean \"max\"?");
 	expect_target_error(f, "{\"min\":-1,\"max\":3}",
-	    "min: -1 is not between 0 and 100000");
+	    "min: -1 is not between 0 and 100000 (minimum replicas, regardless of the policy)");
 	expect_target_error(f, "{\"min\":1.5,\"max\":3}",
 	    "min: expected an integer, got number");
 	expect_target_error(f, "{\"min\":1,\"max\":3,\"replicas\":9}",
@@ -82,16 +79,16 @@ invalid_target_error_names_field(void **state)
 	    "\"a\",\"labels\":{\"a\":\"b\"}}}",
 	    "actuator: specify either agent or labels");
 	expect_target_error(f, "{\"min\":1,\"max\":3,\"actuator\":{\"labels\":{}}}",
-	    "actuator: at least one label is required");
+	    "actuator: labels: expected a map of 1 to 16 strings");
 	expect_target_error(f, "{\"min\":1,\"max\":3,\"actuator\":{\"labels\":"
-	    "{\"a\":1}}}", "actuator: names and values must be text");
+	    "{\"a\":1}}}", "actuator: labels: names and values must be text");
 	expect_target_error(f, "{\"min\":2,\"max\":3,\"group\":{\"name\":\"db\","
 	    "\"max\":9,\"weight\":5}}",
 	    "group: min (2) times weight (5) is above the group's max (9)");
 	expect_target_error(f, "{\"min\":1,\"max\":3,\"depends_on\":[1]}",
-	    "depends_on: item 1 is number, expected a string");
+	    "depends_on[0]: expected a string, got number");
 	expect_target_error(f, "{\"min\":1,\"max\":3,\"depends_on\":[\"" CHECKOUT
-	    "\"]}", "depends_on: \"" CHECKOUT "\": the key of a circuit is "
+	    "\"]}", "depends_on[0]: the key of a circuit is "
 	    "REGION/NAMESPACE/circuit/NAME");
 	expect_target_error(f, "{\"min\":1,\"max\":3,\"labels\":{\"a\":1}}",
 	    "labels: names and values must be text");
@@ -102,17 +99,17 @@ invalid_circuit_error_names_field(void **state)
 {
 	struct fixture *f = *state;
 
-	assert_int_equal(state_check_circuit(json(f, "{\"service\":\"p\","
-	    "\"window\":\"30s\",\"min_volume\":20,\"open_duration\":\"5s\","
-	    "\"max_open_duration\":\"1m\",\"probes\":5}"), &f->diag), OK);
-	assert_int_equal(state_check_circuit(json(f, "{}"), &f->diag),
+	assert_int_equal(spec_check(ROW_CIRCUIT, json(f, "{\"service\":\"p\","
+	    "\"strategy\":\"threshold\",\"error_percent\":5}"), &f->diag), OK);
+	assert_int_equal(spec_check(ROW_CIRCUIT, json(f, "{}"), &f->diag),
 	    ERR_INVAL);
 	assert_string_equal(f->diag.text, "field \"service\" is missing");
-	assert_int_equal(state_check_circuit(json(f, "{\"service\":\"p\","
-	    "\"probes\":0}"), &f->diag), ERR_INVAL);
+	assert_int_equal(spec_check(ROW_CIRCUIT, json(f, "{\"service\":\"p\","
+	    "\"error_percent\":0}"), &f->diag), ERR_INVAL);
 	assert_string_equal(f->diag.text,
-	    "probes: 0 is not between 1 and 100000");
-	assert_int_equal(state_check_circuit(json(f, "{\"service\":\"p\","
+	    "error_percent: 0 is not between 1 and 99 (error rate above which the circuit trips, "
+	    "instead of the policy's rule)");
+	assert_int_equal(spec_check(ROW_CIRCUIT, json(f, "{\"service\":\"p\","
 	    "\"mode\":\"on\"}"), &f->diag), ERR_INVAL);
 	assert_string_equal(f->diag.text,
 	    "mode: expected \"enforce\" or \"observe\"");
@@ -130,38 +127,41 @@ invalid_metrics_or_slo_error_names_field(void **state)
 		{ METRICS(CPU "," DEPTH ",{\"name\":\"lag\",\"value\":0.5}"), NULL },
 		{ METRICS(CPU ",{\"name\":\"cpu_avg\",\"value\":1}"),
 		    "metrics[1]: metrics[0] has the same metric" },
+		{ METRICS(CPU ",{\"name\":\"cpu_avg\",\"query\":\"x\"}"), NULL },
 		{ METRICS("{}"), "metrics[0]: specify either resource or name" },
 		{ METRICS("{\"resource\":\"gpu\",\"utilization\":70}"),
 		    "metrics[0]: resource: expected \"cpu\" or \"memory\"" },
 		{ METRICS("{\"resource\":\"cpu\",\"utilization\":0.7}"),
-		    "metrics[0]: utilization: expected a percentage from 1 to "
-		    "10000, such as 70" },
+		    "metrics[0]: utilization: 0.7 is not between 1 and 10000 (goal for the "
+		    "utilization of the resource in percent, such as 70)" },
 		{ METRICS("{\"name\":\"a\",\"value\":1,\"per_replica\":1}"),
-		    "metrics[0]: a named metric takes either per_replica or value or drain" },
+		    "metrics[0]: value cannot be used with per_replica; see `regent help target`" },
 		{ METRICS("{\"name\":\"a\",\"value\":1,\"per_replica\":null}"),
-		    "metrics[0]: per_replica has no value" },
+		    "metrics[0]: per_replica: expected a number, got null" },
 		{ METRICS("{\"name\":\"a\",\"per_replica\":0}"),
 		    "metrics[0]: per_replica: expected a number above 0" },
-		{ METRICS("{\"name\":\"a\",\"valeu\":1}"),
-		    "metrics[0]: unknown field \"valeu\"; did you mean \"value\"?" },
-		{ SPEC("\"queries\":{\"depth\":\"y\"},\"metrics\":[" DEPTH "]"),
-		    "metrics[0]: depth already has a query under \"queries\"" },
+		{ METRICS("{\"name\":\"a\",\"invers\":true}"),
+		    "metrics[0]: unknown field \"invers\"; did you mean \"inverse\"?" },
+		{ METRICS("{\"name\":\"a\",\"inverse\":1}"),
+		    "metrics[0]: inverse: expected true or false, got number" },
+		{ METRICS("{\"name\":\"a\",\"query\":\"x\",\"aggregate\":\"sum\"}"),
+		    "metrics[0]: aggregate cannot be used with query; see `regent help target`" },
+		{ METRICS("{\"name\":\"cpu_avg\",\"aggregate\":\"sum\"}"),
+		    "metrics[0]: aggregate cannot be used with a built-in metric" },
+		{ METRICS("{\"name\":\"a\",\"activation\":1}"),
+		    "metrics[0]: activation needs a goal, such as per_replica" },
 		{ SPEC("\"service\":\"s\",\"metrics\":[{\"name\":\"request_rate\","
 		    "\"scrape\":{\"port\":80,\"metric\":\"m\"}}]"),
 		    "metrics: request_rate is scraped, but service takes it from the callers' "
 		    "reports: remove one of them" },
-		{ SPEC("\"gauges\":{\"a\":\"sum\",\"b\":\"sum\",\"c\":\"sum\",\"d\":\"sum\","
-		    "\"e\":\"sum\",\"f\":\"sum\",\"g\":\"sum\",\"h\":\"sum\"},"
-		    "\"metrics\":[{\"name\":\"i\",\"value\":1}]"),
-		    "metrics: a target has at most 16 queries and 8 gauges in total" },
-		{ METRICS("{\"name\":\"a\",\"plugin\":{\"name\":\"p\",\"metric\":\"m\"}}"),
-		    "metrics[0]: plugin takes either per_replica or value or drain" },
-		{ METRICS("{\"name\":\"a\",\"pods\":{\"metric\":\"m\"}}"),
-		    "metrics[0]: pods takes average" },
+		{ METRICS("{\"name\":\"a\",\"pods\":{\"metrc\":\"m\"}}"),
+		    "metrics[0]: pods: unknown field \"metrc\"; did you mean \"metric\"?" },
 		{ METRICS("{\"name\":\"a\",\"scrape\":{\"metric\":\"m\",\"port\":0}}"),
-		    "metrics[0]: scrape: port: expected a port from 1 to 65535" },
-		{ SPEC("\"slo\":{\"p99_latency\":500}"), "slo: p99_latency: "
-		    "expected a duration of up to 1h with a unit, such as 500ms" },
+		    "metrics[0]: scrape: port: 0 is not between 1 and 65535 (port of the pods)" },
+		{ SPEC("\"hook_timeout\":\"99ms\""),
+		    "hook_timeout: 99ms is not between 100ms and 10m" },
+		{ SPEC("\"slo\":{\"p99_latency\":500}"),
+		    "slo: p99_latency: 500 needs a unit, as in 500ms" },
 		{ SPEC("\"slo\":{\"p99_latency\":\"1s\",\"budget\":\"99%\"}"),
 		    "slo: budget: expected a percentage from 0.01% to 50%, such "
 		    "as 1%" },
@@ -170,6 +170,48 @@ invalid_metrics_or_slo_error_names_field(void **state)
 
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++)
 		expect_target_error(*state, cases[i][0], cases[i][1]);
+}
+
+static void
+entries_are_limited_by_kind(void **state)
+{
+	static const struct {
+		const char *fields;
+		unsigned max;
+	} kinds[] = { { "", SPEC_GAUGES_MAX }, { ",\"query\":\"x\"", SPEC_SOURCES_MAX },
+		{ ",\"external\":{\"metric\":\"m\"}", SPEC_METRICS_MAX } };
+	struct fixture *f = *state;
+
+	/* The last round exceeds no limit. The others exceed one, but not the list's. */
+	for (size_t over = 0; over <= ARRAY_LEN(kinds); over++) {
+		const char *list = "";
+
+		for (size_t k = 0; k < ARRAY_LEN(kinds); k++)
+			for (unsigned i = 0; i < kinds[k].max + (k == over) &&
+			    (k == over || over == ARRAY_LEN(kinds)); i++)
+				list = arena_printf(f->arena, "%s,{\"name\":\"m%zu_%u\"%s}", list, k,
+				    i, kinds[k].fields);
+		assert_int_equal(spec_check(ROW_TARGET, json(f, METRICS("%s"), list + 1), NULL),
+		    over == ARRAY_LEN(kinds) ? OK : ERR_INVAL);
+	}
+}
+
+static void
+cpu_is_inverse_unless_its_entry_says_otherwise(void **state)
+{
+	static const char *const cases[][2] = {
+		{ METRICS(CPU), "[\"cpu_avg\"]" },
+		{ METRICS("{\"name\":\"a\",\"inverse\":true}"), "[\"a\",\"cpu_avg\"]" },
+		{ METRICS("{\"resource\":\"cpu\",\"inverse\":false}"), "[]" },
+	};
+	struct fixture *f = *state;
+	struct row_target_spec spec;
+
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+		row_target_spec_read(json(f, "%s", cases[i][0]), &spec);
+		assert_true(value_eq(scaling_spec_inverse(f->arena, &spec),
+		    json(f, "%s", cases[i][1])));
+	}
 }
 
 static void
@@ -203,12 +245,11 @@ named_metric_without_another_source_is_a_gauge(void **state)
 	struct fixture *f = *state;
 	struct row_target_spec spec;
 
-	row_target_spec_read(json(f, SPEC("\"queries\":{\"q\":\"y\"},"
-	    "\"gauges\":{\"g\":\"last\"},\"metrics\":[" CPU "," DEPTH ","
-	    "{\"name\":\"q\",\"value\":1},{\"name\":\"g\",\"value\":1},"
+	row_target_spec_read(json(f, METRICS(CPU "," DEPTH ","
+	    "{\"name\":\"q\",\"query\":\"y\"},{\"name\":\"g\",\"value\":1,\"aggregate\":\"last\"},"
 	    "{\"name\":\"request_rate\",\"per_replica\":1},"
 	    "{\"name\":\"jobs\",\"per_replica\":1},"
-	    "{\"name\":\"lag\",\"value\":1}]")), &spec);
+	    "{\"name\":\"lag\",\"value\":1}")), &spec);
 	assert_true(value_eq(scaling_spec_queries(f->arena, &spec),
 	    json(f, "{\"q\":\"y\",\"depth\":\"sum(x)\"}")));
 	assert_true(value_eq(scaling_spec_gauges(f->arena, &spec),
@@ -227,6 +268,9 @@ main(void)
 		    invalid_circuit_error_names_field, setup, teardown),
 		cmocka_unit_test_setup_teardown(
 		    invalid_metrics_or_slo_error_names_field, setup, teardown),
+		cmocka_unit_test_setup_teardown(entries_are_limited_by_kind, setup, teardown),
+		cmocka_unit_test_setup_teardown(
+		    cpu_is_inverse_unless_its_entry_says_otherwise, setup, teardown),
 		cmocka_unit_test_setup_teardown(
 		    slo_is_parsed_into_milliseconds_and_a_fraction, setup, teardown),
 		cmocka_unit_test_setup_teardown(
