@@ -64,7 +64,7 @@ static const struct {
 	/* With a policy that tracks the load, almost all calls succeed. */
 	{ "[[r.good > 0.6, r.calls > 30000, r.reversals, r.opened, "
 	  "count(r.minutes), r.minutes[0].desired, r.minutes[4].desired, "
-	  "r.decisions[0].object, r.decisions[0].was] | "
+	  "r.decisions[0].object, r.decisions[0].before] | "
 	  "r := regent.simulate(" LOAD_SPIKE "\"max\": 20}})][0]",
 	    "[true,true,0,0,5,4,13,\"target\",4]" },
 	/* The policy sees the test's data. */
