@@ -125,6 +125,23 @@ def test_search_finds_standard_terms():
         assert re.search(term.replace(" ", "[ -]"), help_text(*term.split()), re.I), term
 
 
+@pytest.mark.parametrize("topic,terms", {
+    "autoscaling": "cooldown, cron, dry run, rate limiting",
+    "circuit-breaking": "backpressure, load shedding, outlier detection",
+    "forecasting": "predictive scaling",
+    "high-availability": "leader election, split brain",
+    "monitoring": "health check, liveness probe",
+    "overrides": "kill switch, maintenance window",
+    "process-pools": "graceful shutdown",
+    "rbac": "multi-tenancy",
+    "retries": "bulkhead, exponential backoff, retry storm, thundering herd",
+    "rollout": "blue/green",
+}.items())
+def test_search_finds_the_terms_of_other_systems(topic, terms):
+    for term in terms.split(", "):
+        assert f": regent help {topic}]" in help_text(*term.split()), term
+
+
 def test_search_shows_only_the_matching_rows_of_a_long_table():
     text = help_text("max_observation_age")
     assert "max_observation_age (duration" in text and "scale_up.tolerance" not in text

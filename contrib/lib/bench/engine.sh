@@ -66,9 +66,11 @@ engine_policy() {
 	done
 }
 
-# times_faster NAME KIND PEER: prints Regent's speedup over the peer.
+# times_faster NAME KIND PEER: prints Regent's speedup over the peer. The kinds `json` and
+# `decoded` use libregent's input projection. `tree` is the path of the daemons, which have
+# none. The peers have none either, so their `decoded` corresponds to it.
 times_faster() {
-	ratio "$(median engine.out "$1.$3.$2")" "$(median engine.out "$1.regent.$2")"
+	ratio "$(median engine.out "$1.$3.${2/tree/decoded}")" "$(median engine.out "$1.regent.$2")"
 }
 
 engine_decisions() {
@@ -83,7 +85,7 @@ engine_decisions() {
 	done
 	while read -r kind peer threshold all; do
 		row engine "proto.$kind.$peer" "$(times_faster proto "$kind" "$peer")" \
-			x '>=' "$threshold"
+			x ${threshold:+'>=' "$threshold"}
 		for name in "${ENGINE_POLICIES[@]}"; do
 			times_faster "$name" "$kind" "$peer"
 			echo
@@ -93,17 +95,15 @@ engine_decisions() {
 				row engine "$name.$kind.$peer" "$ratio" x
 			done
 		row engine "mean.$kind.$peer" "$(awk '{ n += log($1) }
-			END { printf "%.2f", exp(n / NR) }' ratios.out)" x '>=' "$all"
+			END { printf "%.2f", exp(n / NR) }' ratios.out)" x ${all:+'>=' "$all"}
 	done <<-END
 		json opa 100 30
 		json regorus 12 8
 		decoded opa 300 60
 		decoded regorus 30 10
+		tree opa
+		tree regorus
 	END
-	for peer in opa regorus; do # The peers always decode the full input tree.
-		row engine "proto.tree.$peer" "$(ratio "$(median engine.out "proto.$peer.decoded")" \
-			"$(median engine.out proto.regent.tree)")" x
-	done
 }
 
 # instructions POLICY QUERY INPUTS: prints the instructions of the evaluations.
@@ -275,10 +275,8 @@ engine_json() {
 	row engine json_in "$(median value.regent in)" MB/s '>=' 1000
 }
 
-group_engine() {
-	local opa peers=${PEERS:-$build/peers}
-	PEERS=$peers "$top/contrib/peers" opa >&2 || fail "cannot install opa"
-	opa=$(ls -t "$peers"/opa-* | head -n 1)
+group_policies() {
+	local peers=${PEERS:-$build/peers}
 	prepare regent tests/bench/bench_eval
 	prepare_go opa
 	prepare_rust
@@ -287,6 +285,13 @@ group_engine() {
 		python3 "$top/tests/bench/engine/generate_rules.py" engine ||
 		fail "cannot generate the inputs"
 	engine_decisions
+}
+
+group_engine() {
+	local opa peers=${PEERS:-$build/peers}
+	PEERS=$peers "$top/contrib/peers" opa >&2 || fail "cannot install opa"
+	opa=$(ls -t "$peers"/opa-* | head -n 1)
+	group_policies
 	engine_rows
 	engine_index
 	engine_threads

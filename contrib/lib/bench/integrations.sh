@@ -133,7 +133,8 @@ added() {
 		'BEGIN { printf "%.3f", a - b }'
 }
 
-# Sends identical Data API requests to an agent and to `opa run -s`.
+# Sends identical Data API requests to an agent (0), to `opa run -s` (1) and to
+# `regent run -s` (2).
 integrations_data() {
 	local body key name pids ports
 	body='{"input": {"attributes": {"request": {"http": {"method": "POST"}}}, '
@@ -147,12 +148,16 @@ integrations_data() {
 	start "$data/opa.log" "$(ls -t "$peers"/opa-* | head -n 1)" run -s --disable-telemetry \
 		--log-level error --addr "127.0.0.1:$first_port" "$top/tests/bench/envoy_authz.rego"
 	pids+=("$!")
+	ports+=($((first_port + 1)))
+	start "$data/server.log" ./regent run -s --addr "127.0.0.1:${ports[2]}" \
+		"$top/tests/bench/envoy_authz.rego"
+	pids+=("$!")
 	: >data.out
-	for name in 0 1; do
+	for name in "${!ports[@]}"; do
 		until_ok 30 "a policy" policy_allows "${ports[name]}" "$body"
 	done
 	for _ in $(seq "$rounds"); do
-		for name in 0 1; do
+		for name in "${!ports[@]}"; do
 			load data.out "$name" "${pids[name]}" "${ports[name]}" \
 				/v1/data/envoy/authz/allow 16 0 "$seconds" "$body"
 		done
@@ -169,6 +174,10 @@ integrations_data() {
 		"$(median data.out 1.p99)")" x '<=' 0.33
 	row integrations data.cpu.over_opa "$(ratio "$(median data.out 0.cpu)" \
 		"$(median data.out 1.cpu)")" x '<=' 0.2
+	for key in rate p99 cpu; do
+		row integrations "server.$key.over_opa" "$(ratio "$(median data.out 2.$key)" \
+			"$(median data.out 1.$key)")" x
+	done
 }
 
 unit_for_key() {
@@ -194,6 +203,13 @@ integrations_scale() {
 		fail "bench_scale_latency.py failed"
 	row integrations scale.p50 "$(median scale.out scale.p50)" ms
 	row integrations scale.p99 "$(median scale.out scale.p99)" ms '<=' 200
+}
+
+group_rest() {
+	local first_port peers=${PEERS:-$build/peers}
+	PEERS=$peers "$top/contrib/peers" opa >&2 || fail "cannot install opa"
+	prepare regent regentd regent-agent tests/bench/bench_commits tests/bench/http_load_generator
+	integrations_data
 }
 
 group_integrations() {

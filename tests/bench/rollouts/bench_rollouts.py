@@ -1,9 +1,11 @@
 #!/usr/bin/env python3
 """Mutation benchmark of rollouts: which harmful versions are stopped, and which harmless ones pass.
 
-The ground truth of a version comes from applying it to the whole fleet without a rollout. The
-method is described in src/docs/reference/rollout-analysis.md. The figures go to standard output
-as `NAME VALUE` lines, and the details to standard error.
+The ground truth of a version comes from applying it to the whole fleet without a rollout, for two
+hours with a peak, a trough and failing dependencies. Its worst object classifies it. The version
+then goes through a default rollout, without the bundle's tests and the dry run. The checks were
+tuned on seeds other than 3, which share most of the edits. The figures go to standard output as
+`NAME VALUE` lines, and the details to standard error.
 """
 
 import argparse
