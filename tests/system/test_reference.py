@@ -126,7 +126,7 @@ def test_search_finds_standard_terms():
 
 
 @pytest.mark.parametrize("topic,terms", {
-    "autoscaling": "cooldown, cron, dry run, rate limiting",
+    "autoscaling": "cooldown, cron, rate limiting",
     "circuit-breaking": "backpressure, load shedding, outlier detection",
     "forecasting": "predictive scaling",
     "high-availability": "leader election, split brain",
@@ -135,7 +135,7 @@ def test_search_finds_standard_terms():
     "process-pools": "graceful shutdown",
     "rbac": "multi-tenancy",
     "retries": "bulkhead, exponential backoff, retry storm, thundering herd",
-    "rollout": "blue/green",
+    "rollout": "blue/green, dry run",
 }.items())
 def test_search_finds_the_terms_of_other_systems(topic, terms):
     for term in terms.split(", "):
@@ -143,7 +143,7 @@ def test_search_finds_the_terms_of_other_systems(topic, terms):
 
 
 def test_search_shows_only_the_matching_rows_of_a_long_table():
-    text = help_text("max_observation_age")
+    text = help_text("max_observation_age").split(": regent help ")[1]  # the first section
     assert "max_observation_age (duration" in text and "scale_up.tolerance" not in text
 
 
