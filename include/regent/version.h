@@ -6,15 +6,15 @@
 #define REGENT_VERSION "0.1.0" /* The programs and libregent. */
 
 #define REGENT_PROTOCOL_ADMIN 1 /* Admin protocol. */
-#define REGENT_PROTOCOL_PEER 3 /* Between controllers. */
+#define REGENT_PROTOCOL_PEER 1 /* Between controllers. */
 
 #define REGENT_FORMAT_MESSAGE 1 /* Message encoding. */
-#define REGENT_FORMAT_ENTRY 26 /* Raft log entry. */
+#define REGENT_FORMAT_ENTRY 1 /* Raft log entry. */
 #define REGENT_FORMAT_ROW 1 /* Table row. */
-#define REGENT_FORMAT_SNAPSHOT 2 /* Logical dump of all tables. */
+#define REGENT_FORMAT_SNAPSHOT 1 /* Logical dump of all tables. */
 #define REGENT_FORMAT_BACKUP 1 /* Backup file. */
-#define REGENT_FORMAT_AGENT_STATE 3 /* Agent state file. */
-#define REGENT_FORMAT_MEMORY 3 /* Scaling guard state of a target. */
-#define REGENT_FORMAT_FORECAST 2 /* Checkpoint of a forecaster. */
+#define REGENT_FORMAT_AGENT_STATE 1 /* Agent state file. */
+#define REGENT_FORMAT_MEMORY 1 /* Scaling guard state of a target. */
+#define REGENT_FORMAT_FORECAST 1 /* Checkpoint of a forecaster. */
 #define REGENT_FORMAT_INPUT 1 /* Policy input document. */
 #define REGENT_FORMAT_CIRCUIT 1 /* Shared-memory table and ring. */

@@ -11,9 +11,6 @@ src_base_libbase_la_SOURCES = \
 	src/base/clock.h \
 	src/base/control_chars.c \
 	src/base/control_chars.h \
-	src/base/deprecated.c \
-	src/base/deprecated.def \
-	src/base/deprecated.h \
 	src/base/err.c \
 	src/base/err.def \
 	src/base/err.h \

@@ -206,7 +206,7 @@ guide_topics = agents autoscaling circuit-breaking client-library \
 guide_topics += kubernetes-metrics kubernetes-migration model-servers process-pools proxies \
 	queue-workers retries uninstall
 guide_topics += aws docker nomad plugins
-reference_topics = api circuit client-protocol commands configuration custom-resources deprecated \
+reference_topics = api circuit client-protocol commands configuration custom-resources \
 	errors feed hook input limits manifest metrics plugin rollout-analysis scenarios settings \
 	sources target
 topic_names = tutorial concepts glossary $(guide_topics) $(reference_topics)

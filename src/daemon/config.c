@@ -24,27 +24,9 @@ key_find(const struct config_key *keys, struct str name)
 /* The state of one config_load() call. */
 struct loader {
 	const struct config_program *program;
-	/* The deprecated name by which each key was set, or NULL. */
-	const struct deprecated_name *used_aliases[CONFIG_KEYS_MAX];
 	bool again; /* This is a reload. */
 	bool check; /* --check was given. */
 };
-
-/* Looks up a key by its name or its deprecated alias. */
-static const struct config_key *
-resolve_key(struct loader *loader, struct str name)
-{
-	const struct config_program *program = loader->program;
-	const struct config_key *key = key_find(program->keys, name);
-	const struct deprecated_name *alias;
-
-	alias = key == NULL ? deprecated_find(program->aliases, name) : NULL;
-	if (alias != NULL)
-		key = key_find(program->keys, str_from_c(alias->new_name));
-	if (alias != NULL && key != NULL)
-		loader->used_aliases[key - program->keys] = alias;
-	return key;
-}
 
 static enum err
 unknown_key(const struct config_program *program, struct str name,
@@ -53,12 +35,6 @@ unknown_key(const struct config_program *program, struct str name,
 	static const char *const flags[] = { "check", "config", "example", "help", "version" };
 	struct nearest nearest;
 
-	for (const struct config_removed_key *old = program->removed_keys;
-	    old != NULL && old->name != NULL; old++)
-		if (str_eq_c(name, old->name))
-			return err_at(diag, ERR_INVAL, file, 0, 0, "the key %s was "
-			    "removed: set %s instead; see `regent help upgrades`",
-			    old->name, old->replacement);
 	nearest_init(&nearest, name);
 	for (const struct config_key *key = program->keys; key->name != NULL; key++)
 		nearest_try_described(&nearest, str_from_c(key->name), key->help);
@@ -371,15 +347,10 @@ load_file(struct loader *loader, const char *file,
 		    "expected a YAML mapping of keys to values");
 	for (i = 0; i < root.len && e == OK; i++) {
 		struct str name = value_str(root.pairs[i].key);
-		const struct config_key *key = resolve_key(loader, name);
+		const struct config_key *key = key_find(loader->program->keys, name);
 
 		if (key == NULL)
 			return unknown_key(loader->program, name, file, diag);
-		if (!str_eq_c(name, key->name) &&
-		    value_object_find(root, key->name) != NULL)
-			return err_at(diag, ERR_INVAL, file, 0, 0, STR_FMT
-			    " is a deprecated alias of %s: set only one of them",
-			    STR_ARG(name), key->name);
 		e = set_from_file(arena, config, key, root.pairs[i].val, file,
 		    diag);
 		resolve_paths(arena, dir, key, get_field(config, key));
@@ -440,7 +411,7 @@ set_flag(struct loader *loader, struct flags *flags,
 	const char *equals = strchr(arg, '=');
 	struct str name = str_from(arg + 2,
 	    equals == NULL ? strlen(arg + 2) : (size_t)(equals - arg - 2));
-	const struct config_key *key = resolve_key(loader, name);
+	const struct config_key *key = key_find(program->keys, name);
 	const char *value = NULL;
 	enum err e;
 
@@ -528,23 +499,16 @@ find_file(int argc, char **argv, const char **ret_file, struct diag *diag)
 	return OK;
 }
 
-/* Logs a warning for each deprecated key that was used. The daemon has not set
- * up its logger yet, so this applies the configured log format first. */
+/* Applies the configured log format, because --check and subcommands log too. */
 static void
-warn_about_aliases(const struct loader *loader, void *config)
+init_logger(const struct config_program *program, void *config)
 {
-	const struct config_program *program = loader->program;
 	const struct config_key *key = key_find(program->keys, STR("log-format"));
 	enum log_format format;
 
 	if (key != NULL &&
 	    log_format_parse(*(const char **)get_field(config, key), &format))
 		log_init(program->name, format, LOG_INFO);
-	for (size_t i = 0; i < CONFIG_KEYS_MAX; i++)
-		if (loader->used_aliases[i] != NULL)
-			log_warn("configuration key is deprecated: key=%s "
-			    "replacement=%s", loader->used_aliases[i]->old_name,
-			    loader->used_aliases[i]->new_name);
 }
 
 static enum err
@@ -572,7 +536,7 @@ config_load(const struct config_program *program, int argc, char **argv,
 		return CONFIG_SHOWN;
 	if (load_all(&loader, argc, argv, arena, config, ret_subcommand, diag) != OK)
 		return CONFIG_INVALID;
-	warn_about_aliases(&loader, config);
+	init_logger(program, config);
 	return loader.check ? CONFIG_CHECK : CONFIG_OK;
 }
 

@@ -11,7 +11,6 @@
 #include <stdbool.h>
 #include <uv.h>
 
-#include "base/deprecated.h"
 #include "net/pki/pki.h"
 #include "value/value.h"
 
@@ -81,11 +80,6 @@ struct config_section { /* A section of the man page. */
 	const char *example; /* Sample configuration, or NULL. */
 };
 
-/* A key that cannot be an alias, because its replacement takes other values. */
-struct config_removed_key {
-	const char *name, *replacement;
-};
-
 struct config_program {
 	const char *name; /* "regentd" */
 	const char *summary; /* One line, for --help. */
@@ -94,12 +88,10 @@ struct config_program {
 	const struct config_key *keys;
 	const struct config_section *sections; /* May be NULL. */
 	bool limits; /* List base/resource_limits.def in the man page. */
-	enum deprecated_kind aliases; /* The old names of its keys. */
-	const struct config_removed_key *removed_keys; /* NULL, or ends with { NULL }. */
 };
 
 /* Fills the zeroed `config` from the defaults, the --config file and the flags,
- * initializes the logger, and warns about each deprecated key. Stores the subcommand,
+ * and initializes the logger. Stores the subcommand,
  * or NULL, in `*ret_subcommand`. Strings are allocated in `arena` or borrowed from
  * `argv`. Returns CONFIG_SHOWN after printing --help, --version, --example or
  * --man. */

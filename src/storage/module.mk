@@ -74,7 +74,6 @@ src_storage_libstorage_la_SOURCES += \
 	src/storage/raft/vote_file.c \
 	src/storage/raft/vote_file.h \
 	src/storage/state/common_args.def \
-	src/storage/state/agent_rows.c \
 	src/storage/state/apply.c \
 	src/storage/state/args.h \
 	src/storage/state/audit_and_dedup.c \
@@ -93,6 +92,7 @@ src_storage_libstorage_la_SOURCES += \
 	src/storage/state/data_history.h \
 	src/storage/state/decisions.c \
 	src/storage/state/delete.c \
+	src/storage/state/entry_format.c \
 	src/storage/state/internal.h \
 	src/storage/state/join_tokens.c \
 	src/storage/state/lease.c \

@@ -395,8 +395,9 @@ def test_resource_agent_writes_only_its_own_objects(make_fleet):
     assert put("c") == put("c", claimed="a") == run("c", "resource status", region="eu") == "DENIED"
     assert put("a", "us/shop/deployment/web") == put("b", managed_by=owner("a")) == "DENIED"
     assert run("a", "target delete", key=WEB, force=True) == "DENIED"
-    for cmd, region in [("bundle push", "*"), ("bundle pull", "us"), ("resource status", "us"),
-                        ("bundle delete", "eu"), ("key delete", "eu"), ("role grant", "eu"),
+    for cmd, region in [("bundle push", "*"), ("bundle source set", "us"),
+                        ("resource status", "us"),
+                        ("bundle delete", "eu"), ("signing-key delete", "eu"), ("role grant", "eu"),
                         ("data put", "eu"), ("watch", "eu"), ("backup", "eu")]:
         assert run("a", cmd, region=region) == "DENIED", cmd
     assert put("b") == put("b", force=True) == "REFUSED"

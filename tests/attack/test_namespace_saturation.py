@@ -174,7 +174,7 @@ def test_policy_cpu_time(teams, kind, tmp_path):
     write(str(tmp_path), "circuit.rego", "package circuit_breaker\n"
           f"open if {work} > 0\n")
     teams.fleet.regent_json("bundle", "push", str(tmp_path), "--region", "eu")
-    teams.fleet.regent_json("target", "put", "us/a/deployment/a", "-", "--new-region",
+    teams.fleet.regent_json("target", "put", "us/a/deployment/a", "-", "--create-region",
                             stdin='{"min": 1, "max": 9}')
     labels = {"want": "10", "size": "2000"}
     keys = [f"eu/blog/{kind.replace('target', 'deployment')}/x{i}" for i in range(300)]
@@ -221,8 +221,8 @@ def test_audit_space(teams):
             session, "target put", lambda _: {"key": BLOG, "spec": teams.spec(), "note": note})
     teams.assert_shop_works()
     sre.write("target put", key=BLOG, spec=teams.spec())
-    teams.blog.write("target set", key=BLOG, replicas=3)
-    teams.blog.write("target resume", key=BLOG)
+    teams.blog.write("target override", key=BLOG, replicas=3)
+    teams.blog.write("target release", key=BLOG)
     teams.fleet.regent_json("cluster", "audit", "verify")
 
 

@@ -142,7 +142,7 @@ def attack_admin_port(attacker):
     with session:
         for cmd, args in commands():
             attacker.check(args, session.call(cmd, args, archive(POLICY) * (cmd in WRITES))[1])
-    for kind, fields in dict(messages("n1", "eu", {"cmd": "target pause", "role": "admin",
+    for kind, fields in dict(messages("n1", "eu", {"cmd": "target override", "role": "admin",
                                                    "args": {"key": TARGETS[0]}})).items():
         with attacker.open_session() as session, contextlib.suppress(OSError):
             session.send(kind, **fields)
@@ -179,7 +179,7 @@ def attack_agent_port(attacker):
 def attack_peer_port(attacker):
     hello = attacker.fleet.cluster + (2).to_bytes(8, "big") + (1).to_bytes(8, "big") + \
         b"E" * 48 + bytes(73) + b"127.0.0.1:1"
-    requests = messages("n1", "eu", {"cmd": "target pause", "args": {"key": TARGETS[0]},
+    requests = messages("n1", "eu", {"cmd": "target override", "args": {"key": TARGETS[0]},
                                      "role": "admin"})
     with Client(attacker.fleet.any().peer_port, tls=attacker.connect("controller").tls) as client:
         client.send_raw(wire.peer_frame(1, hello) + b"".join(
@@ -194,7 +194,7 @@ def attack_controller_http(attacker):
             if "region=eu2&q" in path:  # test_tenancy.py sends the other queries.
                 path, body = (text.replace("eu2", "eu") for text in (path, json.dumps(body)))
                 response = client.open(method, path, None if body == "null" else body,
-                                       {"Regent-Act": "1"})
+                                       {"Regent-Action": "1"})
                 attacker.check((path, body), unzip(response.read()))
 
 
@@ -410,7 +410,7 @@ def test_victim_sees_what_it_would_without_the_attackers(world):
     assert traces(attacked) == traces(control)
 
     for fleet in fleets:
-        fleet.owner.write("target set", key=TARGETS[0], replicas=5)
+        fleet.owner.write("target override", key=TARGETS[0], replicas=5)
     wait_until(lambda: all(5 in sizes(fleet) for fleet in fleets), 60, "the victim is scaled")
     assert sizes(attacked) == sizes(control)
     wait_for_equal_reads(fleets)

@@ -15,7 +15,7 @@ from tls_flood import HandshakeFlood
 
 
 def put_target(fleet, key, **spec):
-    fleet.regent_json("target", "put", key, "-", "--new-region",
+    fleet.regent_json("target", "put", key, "-", "--create-region",
                       stdin=json.dumps({"min": 1, "max": 9, **spec}))
 
 
@@ -136,7 +136,8 @@ def pipeline(admin, cmd, requests):
 def test_commands_in_flight_count_against_the_quota(admin):
     key, codes = {"region": "eu", "alg": "RS256", "pem": "-----BEGIN PUBLIC KEY-----"}, []
     for batch in range(4):
-        codes += pipeline(admin, "key put", [{**key, "name": f"k{batch}-{i}"} for i in range(63)])
+        codes += pipeline(admin, "signing-key add",
+                          [{**key, "name": f"k{batch}-{i}"} for i in range(63)])
     assert codes.count("OK") == 192
 
 

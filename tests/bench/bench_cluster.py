@@ -191,9 +191,9 @@ def enforced():
         commits = []
         for i in range(CHANGES):
             sent = time.monotonic()
-            admin.write("circuit force", key=key, state=("closed", "open")[i % 2])
+            admin.write("circuit override", key=key, state=("closed", "open")[i % 2])
             commits.append((time.monotonic() - sent) * 1000)
-        admin.write("circuit force", key=key, state="closed")
+        admin.write("circuit override", key=key, state="closed")
         for i in range(AGENTS):
             cluster.agent(f"n{i}", "eu", "--observe-interval", "1m")
         wait_until(lambda: all(a.feed().get("in_sync")
@@ -205,7 +205,7 @@ def enforced():
             expected = 1 + (i + 1) % 2  # closed, open
             left = list(circuits)
             sent = time.monotonic()
-            admin.write("circuit force", key=key,
+            admin.write("circuit override", key=key,
                         state=("closed", "open")[expected - 1])
             while left:
                 remaining = []

@@ -122,7 +122,7 @@ force(struct bench *b, const char *state)
 	    { "state", value_string_c(state) }, { NULL, VALUE_UNDEF } });
 	return bench_conn_queue(&b->conn, WIRE_REQUEST, (struct wire_field[]){
 	    { "id", value_int((int64_t)++b->id) },
-	    { "cmd", value_string_c("circuit force") },
+	    { "cmd", value_string_c("circuit override") },
 	    { "args", args }, { NULL, VALUE_UNDEF } }) &&
 	    bench_conn_flush(&b->conn);
 }

@@ -17,7 +17,7 @@ must(bool condition)
 static void
 with_header(const uint8_t *data, size_t size, struct buf *buf)
 {
-	unsigned char digest[SHA256_SIZE], header[BLOCK_HEADER_SIZE] = "RGS2";
+	unsigned char digest[SHA256_SIZE], header[BLOCK_HEADER_SIZE] = "RGS1";
 	size_t i;
 
 	sha256_bytes(data, size, digest);

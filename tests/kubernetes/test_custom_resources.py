@@ -241,7 +241,7 @@ def test_bundle_follows_config_map_and_restart_writes_nothing(k8s, plane, namesp
 
     def snapshot():
         return ([plane.get(p)["metadata"]["resourceVersion"] for p in (path, second, target)],
-                k8s.audit("put_bundle"), k8s.audit(f"{namespace}/deployment"))
+                k8s.audit("push_bundle"), k8s.audit(f"{namespace}/deployment"))
     before = snapshot()
     plane.delete(orphan)
     k8s.agent.start()

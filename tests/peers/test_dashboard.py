@@ -366,8 +366,8 @@ def test_action_requires_role_and_note(backend, chromium):
     chromium.wait_for_text("cart has")
     assert chromium.run("document.querySelector('[data-act]')") is None
     chromium.navigate("/" + PAYMENTS)
-    chromium.wait_for_text("Force …")
-    chromium.click("[data-act=force]")
+    chromium.wait_for_text("Override …")
+    chromium.click("[data-act=override_circuit]")
     chromium.click("dialog .primary")
     assert backend.posted == []  # The required note is missing.
     chromium.press("incident 42")
@@ -375,7 +375,7 @@ def test_action_requires_role_and_note(backend, chromium):
     chromium.click("dialog .primary")
     chromium.wait_for_text("Done", "#toast")
     (path, headers, body), = backend.posted
-    assert path == "/v1/regent/actions/force" and headers["Regent-Act"] == "1"
+    assert path == "/v1/regent/actions/circuit/override" and headers["Regent-Action"] == "1"
     assert body == {"key": PAYMENTS, "state": "open", "for": "1h",
                     "note": "incident 42"}
 
@@ -416,7 +416,7 @@ def test_rollout_actions_send_the_version_and_a_reason(backend, chromium, role, 
         chromium.click("dialog .primary")
         chromium.wait("!document.querySelector('dialog[open]')")
     assert [(path, body) for path, _, body in backend.posted] == [
-        (f"/v1/regent/actions/{action}", {"region": "eu", "version": 15, "note": "a sale"})
+        (f"/v1/regent/actions/rollout/{action}", {"region": "eu", "version": 15, "note": "a sale"})
         for action in offered]
 
 

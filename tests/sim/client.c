@@ -40,7 +40,7 @@ random_command_json(struct sim *sim, struct buf *text,
 		    name);
 		break;
 	case 3:
-		*kind = STATE_FORCE_CIRCUIT;
+		*kind = STATE_OVERRIDE_CIRCUIT;
 		buf_printf(text, "{\"key\":\"%s/p/circuit/c%u\","
 		    "\"state\":\"open\"}", region, name);
 		break;

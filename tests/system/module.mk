@@ -54,7 +54,6 @@ system_tests = \
 	tests/system/test_libregent_circuits.py \
 	tests/system/test_program_basics.py \
 	tests/system/test_hardening.py \
-	tests/system/test_deprecated.py \
 	tests/system/test_bundle_validation.py \
 	tests/system/test_malformed_input.py \
 	tests/system/test_alert_rules.py \
@@ -79,16 +78,8 @@ EXTRA_DIST += $(system_tests) \
 	tests/system/tcp_proxy.py \
 	tests/system/wire.py
 
-# regentd of a simulated next version, for the upgrade test. The recompiled objects
-# override those in the libraries.
+# regentd of a simulated next version, for the upgrade test. next_format.c overrides
+# an object in the libraries.
 check_PROGRAMS += tests/system/regentd-next
-EXTRA_DIST += tests/system/next_version.h
-tests_system_regentd_next_SOURCES = src/controller/main.c \
-	src/controller/rpc/admin_server.c \
-	src/controller/handlers/status.c \
-	src/controller/controller.c \
-	src/controller/replica/replica.c \
-	src/storage/state/command.c
-tests_system_regentd_next_CFLAGS = $(AM_CFLAGS) \
-	-include $(srcdir)/tests/system/next_version.h
+tests_system_regentd_next_SOURCES = src/controller/main.c tests/system/next_format.c
 tests_system_regentd_next_LDADD = $(CONTROLLER_LIBS)

@@ -124,7 +124,7 @@ def populate(root):
             root.write("circuit put", key=f"eu/{space}/circuit/{name}",
                        spec={"service": name, "max_concurrency": 7, **limits})
     for key in ("eu/shop/circuit/pay", "eu/shop2/circuit/secret"):
-        root.write("circuit force", key=key, state="open")
+        root.write("circuit override", key=key, state="open")
     root.write("role grant", principal="team", role="admin", region="eu", namespace="shop")
 
 
@@ -279,5 +279,5 @@ def test_streams_end_when_their_token_is_removed_or_moved(fleet):
         write_tokens(fleet.tokens, {**TOKENS, "leaver": "", "mover": TOKENS["mover"][:-1]}.values())
         for read in ending:
             wait_until(lambda read=read: not read(), 15, "the stream ends")
-        fleet.root.write("circuit force", key="eu/shop2/circuit/ledger", state="open")
+        fleet.root.write("circuit override", key="eu/shop2/circuit/ledger", state="open")
         wait_until(lambda: b'open"' in staying(), 30, "the other watch continues")

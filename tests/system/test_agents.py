@@ -217,7 +217,7 @@ class CircuitForcer:
             name = self.names[self.n * 7 % len(self.names)]
             state = "open" if self.n % 3 else "closed"
             self.session.write(
-                "circuit force", key=circuit_key(self.region, name),
+                "circuit override", key=circuit_key(self.region, name),
                 state=state, note=str(self.n))
             self.states[circuit_key(self.region, name)] = state
 

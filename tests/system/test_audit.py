@@ -63,7 +63,7 @@ def test_parallel_writes_are_limited_per_user(fleet):
         session.send("hello", protocol=wire.PROTOCOL, program="test")
         session.receive()
         for i in range(60):
-            session.send_write("target set", key=KEY, replicas=2 + i % 2)
+            session.send_write("target override", key=KEY, replicas=2 + i % 2)
         responses = [session.receive() for _ in range(60)]
     assert any(r["code"] == "OK" for r in responses)
     assert any(r["code"] == "BUSY" and "write-rate-limit" in r["text"] for r in responses)

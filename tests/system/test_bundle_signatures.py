@@ -146,7 +146,7 @@ def test_rollout_stops_when_its_key_is_deleted(fleet):
     region.ok("bundle", "rollback")  # This only aborts the rollout.
     with wire.Admin(fleet.any().socket, seconds=30 * SLOW) as session:
         session.write("rollout start", region="staged", version=2)
-        session.write("key delete", region="staged", name="old")
+        session.write("signing-key delete", region="staged", name="old")
     wait_until(lambda: "not signed" in region.run("rollout", "status").out, 60,
                "the rollout stops")
     region.refuses("not signed", "rollout", "resume", "--force", "--note", "anyway")

@@ -66,7 +66,7 @@ def test_retried_command_is_applied_once(cluster):
     responses = []
     for c in (first, second, cluster.leader(), first):
         with wire.Admin(c.socket) as session:
-            responses.append(session.request("circuit force", client="test-f4",
+            responses.append(session.request("circuit override", client="test-f4",
                                              seq=7, key=key, state="open",
                                              note="once"))
     assert all(a["code"] == "OK" for a in responses), responses

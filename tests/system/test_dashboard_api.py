@@ -133,9 +133,9 @@ def test_explain_returns_decision_at_given_time(fleet):
 
 
 def test_action_without_csrf_header_is_rejected(fleet):
-    status, text = http_get(fleet.any().http, BASE + "actions/pause", "POST",
+    status, text = http_get(fleet.any().http, BASE + "actions/target/override", "POST",
                             json.dumps({"key": WEB, "note": "x"}))
-    assert status == 403 and "Regent-Act" in text
+    assert status == 403 and "Regent-Action" in text
 
 
 def test_event_stream_resumes_from_last_event_id(fleet):

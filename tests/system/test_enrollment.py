@@ -76,7 +76,7 @@ def test_join_token_enrolls_exactly_one_agent(fleet, tmp_path):
     assert_refused(start(fleet, "n3", "--join-token", "http://127.0.0.1:1#12"),
                    "invalid token")
     rows = fleet.regent_json("cluster", "audit", "list")
-    assert {"put_token", "use_token"} <= {row["command"] for row in rows}
+    assert {"create_join_token", "use_join_token"} <= {row["command"] for row in rows}
     text = json.dumps(rows)
     assert "new node" in text and secret.split("#")[1][:32] not in text
 

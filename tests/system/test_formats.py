@@ -55,7 +55,7 @@ def test_there_is_such_data():
     assert STORED
 
 
-def test_who_reads_a_newer_format_is_named(make_fleet):
+def test_newer_format_is_refused_with_the_version_that_wrote_it(make_fleet):
     fleet = make_fleet(1)
     controller = fleet.any()
     controller.stop()

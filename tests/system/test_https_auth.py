@@ -275,21 +275,21 @@ def test_dashboard_api_enforces_roles(fleet, listeners):
 
     def act(region, **headers):
         return controller.request(
-            "/v1/regent/actions/hold", pki=dan, body=json.dumps({
+            "/v1/regent/actions/target/override", pki=dan, body=json.dumps({
                 "key": f"{region}/shop/deployment/web", "replicas": 5,
                 "note": "a sale"}), **headers)[:2]
-    same_origin = {"Regent-Act": "1", "Sec-Fetch-Site": "same-origin"}
+    same_origin = {"Regent-Action": "1", "Sec-Fetch-Site": "same-origin"}
     assert act("eu")[0] == 403
     assert act("eu", **{**same_origin, "Sec-Fetch-Site": "cross-site"})[0] == 403
     assert "role operator in region us" in act("us", **same_origin)[1]
     assert act("eu", **same_origin)[0] == 200
     newest = [row for row in fleet.regent_json("cluster", "audit", "list")
-              if row.get("command") == "pin_target"][0]
+              if row.get("command") == "override_target"][0]
     assert (newest["user"], newest["note"]) == ("dan", "a sale")
     # An operator may abort a rollout, of which there is none, but not advance one.
     for action, status in (("approve", 403), ("promote", 403), ("abort", 404)):
         response = controller.request(
-            f"/v1/regent/actions/{action}", pki=dan, **same_origin,
+            f"/v1/regent/actions/rollout/{action}", pki=dan, **same_origin,
             body=json.dumps({"region": "eu", "version": 2, "note": "a sale"}))
         assert response[0] == status and re.search("role author|no rollout", response[1]), response
 

@@ -116,7 +116,7 @@ def test_unknown_command_returns_error(dev, cmd):
     ("target put", {"key": "g/a/b/c", "spec": {
         "min": 1, "max": 2, "labels": {"l": "x" * 100000}}}),
     ("target show", {"key": None}),
-    ("circuit force", {"key": "g/a/circuit/c", "state": ["open"]}),
+    ("circuit override", {"key": "g/a/circuit/c", "state": ["open"]}),
     ("bundle push", {"region": "g"}),
     ("bundle push", {"region": "../g"}),
     ("bundle activate", {"region": "g", "version": -1}),

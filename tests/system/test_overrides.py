@@ -219,7 +219,7 @@ def test_override_is_audited_with_user_and_note(fleet):
     assert fleet.regent("target", "release", key).code == OK
     rows = fleet.regent_json("cluster", "audit", "list", "--limit", "5")
     assert [r["command"] for r in rows[:2]] == ["release_target",
-                                                "pin_target"]
+                                                "override_target"]
     override = rows[1]
     assert override["key"] == key and override["note"] == "audit me"
     assert override["args"] == {"replicas": 3, "for_ns": 3600 * 10 ** 9}

@@ -305,11 +305,6 @@ def test_unknown_config_key_is_rejected_with_suggestion(tmp_path):
     assert status == 2 and "admin-socket" in errors and file in errors
 
 
-def test_removed_config_key_names_its_replacement():
-    code, _, error = run(program("regentd"), "--dev", "--ask-address", "tcp://127.0.0.1:1")
-    assert code != 0 and "removed" in error and "agent-address" in error
-
-
 def test_uninitialized_data_dir_does_not_start(tmp_path):
     status, _, errors = regentd(
         "--id", "1", "--peers", f"1=127.0.0.1:{free_port()}", "--db-max-size",

@@ -46,10 +46,10 @@ READS = {
         "read", "status", "cluster status", "member status", "region list", "target show",
         "target find", "circuit show", "rollout list", "dashboard overview", "dashboard overview local",
         "health", "health local",
-        "dashboard agents", "dashboard bundles", "history signals"), [{}]),
+        "dashboard agents", "dashboard bundles", "history metrics"), [{}]),
     **dict.fromkeys((
-        "target list", "circuit list", "agent list", "role list", "key list", "data list",
-        "bundle list", "bundle pull list", "audit list", "decisions"), [{}, {"limit": 1}]),
+        "target list", "circuit list", "agent list", "role list", "signing-key list", "data list",
+        "bundle list", "bundle source list", "audit list", "decisions"), [{}, {"limit": 1}]),
     "notify list": [{}],
     "resource status": [{}],
     "dashboard files": [{"version": 1}],
@@ -60,33 +60,33 @@ READS = {
     "data history": [{"path": "shop/doc"}],
     "explain": [{}, {"at": 2**32}],
     "history": [{"with_inputs": True, "checkpoints": True}],
-    "history named": [{"version": 1}, {"digest": DIGEST}],
+    "history blob": [{"version": 1}, {"digest": DIGEST}],
     "report": [{"period_s": 3600}, {"period_s": 2**62, "namespace": "shop2"}],
     "watch": [{"since": 0}],
 }
 OBJECT_WRITES = {
-    **dict.fromkeys(("target delete", "target pause", "target resume", "circuit delete",
+    **dict.fromkeys(("target delete", "target release", "circuit delete",
                      "circuit release"), {}),
     "target put": {"spec": SPEC},
     "target check": {"spec": SPEC},
     "circuit check": {"spec": {"service": "other"}},
-    "target set": {"replicas": 7},
+    "target override": {"replicas": 7},
     "circuit put": {"spec": {"service": "other"}},
-    "circuit force": {"state": "closed"},
+    "circuit override": {"state": "closed"},
 }
 ROLE_WRITES = {"role grant": {"principal": "friend", "role": "admin"}, "role revoke": {"principal": "owner"}}
 REGION_WRITES = {
     **dict.fromkeys(("rollout approve", "rollout promote"), {"note": "intended"}),
     "region set": {"mode": "bundle"},
-    **dict.fromkeys(("bundle push", "bundle dry-run", "bundle rollback", "bundle pull stop",
+    **dict.fromkeys(("bundle push", "bundle rollback", "bundle source delete",
                      "rollout pause", "rollout resume", "rollout abort", "region delete"), {}),
     **dict.fromkeys(("bundle activate", "bundle delete", "rollout start"), {"version": 1}),
-    **dict.fromkeys(("data put", "data delete", "data dry-run", "data rollback", "data approve",
+    **dict.fromkeys(("data put", "data delete", "data rollback", "data approve",
                      "data reject"), {"path": "shop/doc"}),
-    "bundle pull": PULL,
-    "data pull": {"path": "shop/doc", **PULL},
-    "key put": {"name": "ci", "alg": "RS256", "pem": PEM},
-    "key delete": {"name": "ci"},
+    "bundle source set": PULL,
+    "data source set": {"path": "shop/doc", **PULL},
+    "signing-key add": {"name": "ci", "alg": "RS256", "pem": PEM},
+    "signing-key delete": {"name": "ci"},
     "notify add": {"name": "chat", "webhook": PULL["url"], "on": ["quota"]},
     "notify test": {"name": "chat"},
     "notify delete": {"name": "chat"},
@@ -96,8 +96,8 @@ CLUSTER_COMMANDS = {
     **dict.fromkeys(("pki revoke", "pki forget", "pki revocations"), {"subject": "serial/1"}),
     **dict.fromkeys(("audit verify", "backup audit", "member health"), {}),
     **dict.fromkeys(("backup", "backup read", "restore put", "restore", "cluster recover"), {}),
-    **dict.fromkeys(("cluster add", "cluster remove", "cluster transfer"), {"member": 2}),
-    **dict.fromkeys(("agent delete", "agent register", "agent lease", "agent enrol"),
+    **dict.fromkeys(("cluster add", "cluster remove", "cluster transfer-leader"), {"member": 2}),
+    **dict.fromkeys(("agent delete", "agent register", "agent lease", "agent enroll"),
                     {"agent": "n1"}),
 }
 WRITES = {**OBJECT_WRITES, **ROLE_WRITES, **REGION_WRITES, **CLUSTER_COMMANDS}
@@ -188,7 +188,7 @@ def unzip(raw):
 
 
 def send_http(connection, method, path, body=None):
-    connection.request(method, path, body and json.dumps(body).encode(), {"Regent-Act": "1"})
+    connection.request(method, path, body and json.dumps(body).encode(), {"Regent-Action": "1"})
     return connection.getresponse()
 
 
@@ -218,14 +218,14 @@ def populate(root):
     # The path makes the document look like an object of the team's namespace.
     assert root.request("data put", b'"secret"', region="eu2", path="shop/doc",
                         timeout_ms=60000, **note)["code"] == "OK"
-    root.write("bundle pull", region="eu2", url=PULL["url"] + "secret", every_ns=HOUR_NS)
-    root.write("key put", region="eu2", **WRITES["key put"], **note)
+    root.write("bundle source set", region="eu2", url=PULL["url"] + "secret", every_ns=HOUR_NS)
+    root.write("signing-key add", region="eu2", **WRITES["signing-key add"], **note)
     root.write("notify add", region="eu2", **WRITES["notify add"], **note)
     wait_until(lambda: root.request("history", target=TARGET).get("result"), 30, "a decision")
     wait_until(lambda: root.request("report", period_s=3600)["result"]["targets"], 30, "a rollup")
     root.write("target delete", key="eu2/shop2/deployment/secret")  # Its report remains.
-    root.write("target set", key=TARGET, replicas=5, **note)
-    root.write("circuit force", key=CIRCUIT, state="open", **note)
+    root.write("target override", key=TARGET, replicas=5, **note)
+    root.write("circuit override", key=CIRCUIT, state="open", **note)
 
 
 @pytest.fixture(scope="module")
@@ -259,8 +259,8 @@ def victim_state(root):
               "agent", "program", "version", "active", "sha256", "source", "name", "pem", "note")
     return {kind: [{name: row.get(name) for name in fields if name != "version" or "key" not in row}
                    for row in root.request(f"{kind} list")["result"] if is_foreign(row)]
-            for kind in ("target", "circuit", "agent", "role", "key", "data", "bundle",
-                         "bundle pull", "rollout", "region")}
+            for kind in ("target", "circuit", "agent", "role", "signing-key", "data", "bundle",
+                         "bundle source", "rollout", "region")}
 
 
 @pytest.fixture(params=REGIONS)
@@ -312,7 +312,7 @@ def test_every_command_is_covered():
 def test_markers_are_visible_with_a_global_role(fleet):
     """Shows that the arguments above would reveal a leak."""
     without_markers = {"read", "cluster status", "member status", "rollout list",
-                       "history signals", "dashboard history"}
+                       "history metrics", "dashboard history"}
     with User(fleet, "auditor", "viewer") as user:
         for cmd in sorted(set(READS) - without_markers):
             args = {"region": "eu2", "key": CIRCUIT if "circuit" in cmd else TARGET,
@@ -407,7 +407,7 @@ def test_streams_show_nothing_foreign(fleet, attacker):
         wait_until(lambda: fleet.root.request("target show", key=other)["result"].get("decided"),
                    30, "a decision")
         fleet.root.write("target delete", key=other)
-        fleet.root.write("target set", key=own, replicas=4, note=note)
+        fleet.root.write("target override", key=own, replicas=4, note=note)
         attacker.check("events", read_until(events, note.encode()))
     text = ""
     while note not in text:
@@ -431,15 +431,14 @@ def test_references_and_suggestions_stay_within_the_role(attacker):
 
 
 def test_client_id_of_another_user_returns_no_cached_result(fleet, attacker):
-    response = attacker.request("target pause", client=fleet.root.name, seq=7,
+    response = attacker.request("target override", client=fleet.root.name, seq=7,
                                 key=f"{attacker.region}/shop/deployment/web")
     assert response["result"]["key"] == f"{attacker.region}/shop/deployment/web"
 
 
 def test_writes_change_nothing_foreign(attacker):
     bundle = archive(POLICY)
-    bodies = {"bundle push": bundle, "bundle dry-run": bundle, "data put": b"1",
-              "data dry-run": b"1"}
+    bodies = {"bundle push": bundle, "data put": b"1"}
     for cmd, extra in WRITES.items():
         for args in selectors(attacker, cmd):
             allowed = may_write(attacker, cmd, args)
@@ -577,7 +576,7 @@ def test_equal_name_leaves_the_first_teams_lookups_alone(fleet):
         result = user.regent("circuit", "put", second, "-", stdin='{"service": "db"}')
         assert result.code == OK and "NAMESPACE/KIND/NAME" in result.err, result
         assert result.err.startswith("regent: note: ") and first not in result.err
-        user.write("circuit force", key=second, state="open")
+        user.write("circuit override", key=second, state="open")
     shared = fleet.agent("shared", "eu")
     sidecar = fleet.agent("sidecar", "eu", "--default-namespace", "two")
 
@@ -637,7 +636,7 @@ def test_pull_token_is_sent_only_for_its_owner(fleet, role_region, folder, is_se
     source, name = fleet.source, f"{folder}_{is_sent}".lower()
     source.body = b"1"
     with User(fleet, name, "author", region=role_region) as user:
-        user.write("data pull", region="eu", path=name, url=f"{source.url}{folder}/",
+        user.write("data source set", region="eu", path=name, url=f"{source.url}{folder}/",
                    every_ns=24 * HOUR_NS, regional=False)
         wait_until(lambda: "document" in user.request("data show", region="eu",
                                                       path=name)["result"], 30, "the download")

@@ -53,7 +53,7 @@ def work(fleet, name):
 def test_members_are_upgraded_and_go_back_one_after_the_other(fleet):
     one, two, three = fleet.controllers.values()
     install(fleet, NEXT, one)
-    assert one.status()["version"] != two.status()["version"]
+    assert one.status()["format"] == two.status()["format"] + 1
     lead(fleet, one)
     work(fleet, "led-by-the-next")
     # A member that lost its disk resynchronizes from the next version.
@@ -84,6 +84,7 @@ def test_old_member_exits_on_an_entry_of_a_newer_format(fleet):
     one.argv[0] = program(NEXT)
     one.start()
     fleet.wait_converged()
+    wait_until(lambda: one.regent(*PULL).code == OK, 20, "the new format is accepted")
 
 
 def send_snapshot(fleet, leader, follower):

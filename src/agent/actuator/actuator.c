@@ -301,14 +301,6 @@ override_revision(const struct row_target *row)
 	return row->override.kind == ROW_OVERRIDE_SET ? row->changed.revision : 0;
 }
 
-/* Returns the basis of the row's count. Older controllers do not send it. */
-static enum row_size
-size_basis(const struct row_target *row)
-{
-	return row->size == ROW_SIZE_CONFIRMED && !row->decided.known &&
-	    !row->override.known ? row_target_size(row) : row->size;
-}
-
 void
 actuator_refresh(struct actuator *actuator)
 {
@@ -332,7 +324,7 @@ actuator_refresh(struct actuator *actuator)
 		target->assigned = true;
 		target->enforce = target_row_enforces(row);
 		target->in_scope = row_agent_actuates(base, key, row->namespace_assigned);
-		target->size = size_basis(row);
+		target->size = row->size;
 		target->override_revision = override_revision(row);
 		target->latest = (struct replica_decision){
 			.timeline = state_cache_timeline(actuator->cache),

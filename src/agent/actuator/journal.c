@@ -83,8 +83,7 @@ journal_load(struct managed_target *target, const char *directory)
 	struct replica_decision applied;
 	char hex[SHA256_HEX_SIZE];
 	const char *entry = NULL;
-	/* Older files lack the last fields. */
-	uint64_t token = 0, fence = 0;
+	uint64_t token, fence;
 	int dirty, converged = 0;
 
 	if (directory[0] != '\0') {
@@ -97,7 +96,7 @@ journal_load(struct managed_target *target, const char *directory)
 	    sscanf(entry + strlen(entry) + 1,
 		"1 %" SCNu64 " %" SCNu64 " %" SCNu64 " %d %" SCNu64 " %d %" SCNu64,
 		&applied.timeline, &applied.revision, &applied.desired, &dirty,
-		&token, &converged, &fence) >= 4) {
+		&token, &converged, &fence) == 7) {
 		target->applied = applied;
 		target->token = token;
 		target->fence = fence;

@@ -293,7 +293,6 @@ const struct config_program agent_program = {
 	    "buffer there; other users require --circuit-users and CAP_CHOWN.",
 	.subcommands = (const char *const[]){ "setup-pools", NULL },
 	.keys = agent_keys,
-	.aliases = DEPRECATED_AGENT_KEY,
 	.sections = agent_sections,
 };
 

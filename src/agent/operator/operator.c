@@ -98,12 +98,10 @@ on_polled(void *arg, enum err e, const char *text, struct value result)
 	op->polling = false;
 	op->poll_due_ns = clock_mono_ns() +
 	    (int64_t)op->claims.n * NS_PER_S / POLL_TARGETS_PER_S;
-	/* An older controller does not know the request. Other errors are transient. */
-	if (e == ERR_DENIED || e == ERR_INVAL || e == ERR_VERSION) {
+	if (e == ERR_DENIED) { /* Other errors are transient. */
 		op->authorized = false;
 		op->poll_due_ns += POLL_REFUSED_S * NS_PER_S;
-		cause_set(&op->refusal, e == ERR_DENIED ? "Forbidden" : "SyncFailed", "%s%s",
-		    text, e == ERR_DENIED ? "" : ": upgrade the controllers");
+		cause_set(&op->refusal, "Forbidden", "%s", text);
 		log_warn_ratelimited(&op->command_warning,
 		    "cannot sync custom resources: error=%s", op->refusal.message);
 	}

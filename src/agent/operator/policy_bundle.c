@@ -239,7 +239,7 @@ reconcile_config_map(const struct bundle_ctx *c)
 	else if (b->archive.len == 0)
 		cause_set(&b->state, "ConfigMapNotFound", "%s does not exist", from);
 	else if (c->source.known)
-		send_command(c, "bundle pull stop", value_object_from(NULL, 0), STR(""));
+		send_command(c, "bundle source delete", value_object_from(NULL, 0), STR(""));
 	else if (str_eq_c(c->pushed.sha256, b->sha256) &&
 	    (str_eq_c(c->pushed.note, c->note) || str_eq_c(c->active.sha256, b->sha256)))
 		describe_progress(c, c->pushed.sha256);
@@ -259,7 +259,7 @@ reconcile_url(const struct bundle_ctx *c)
 	    !clock_parse_duration(arena_strndup(c->arena, interval.p, interval.len), &every_ns))
 		cause_set(&b->state, "InvalidSpec", "interval: expected a duration, such as 60s");
 	else if (!str_eq_c(c->source.source.note, c->note))
-		send_command(c, "bundle pull", OBJECT(c->arena, { "url", value_string(url) },
+		send_command(c, "bundle source set", OBJECT(c->arena, { "url", value_string(url) },
 		    { "every_ns", value_int(every_ns) }), STR(""));
 	else if (c->source.error.known)
 		cause_set(&b->state, "SourceFailed", STR_FMT, STR_ARG(c->source.error.text));
@@ -307,7 +307,7 @@ policy_bundle_reconcile(struct kube_operator *op, const struct wire_resource_sta
 		(b->config_map != NULL ? reconcile_config_map : reconcile_url)(&c);
 	} else if (is_own_user(&c, c.source.source.user) && (b->deleted ||
 	    k8s_informer_status(op->types[KIND_BUNDLE].informer, STR(""), NULL) == OK)) {
-		send_command(&c, "bundle pull stop", value_object_from(NULL, 0), STR(""));
+		send_command(&c, "bundle source delete", value_object_from(NULL, 0), STR(""));
 	}
 	arena_free(c.arena);
 }

@@ -251,7 +251,6 @@ handle_response(struct check_in_peer *peer, struct arena *arena,
 	save(sync, arena);
 }
 
-/* An older controller responds with the text OK, which is ignored. */
 static void
 on_response(void *arg, struct str bytes)
 {

@@ -179,7 +179,6 @@ reporter_send_wake(struct agent_sync *sync, struct value keys, struct value trip
 	send_extra(sync, &(struct wire_report_values){ .wake = keys, .buckets = trips });
 }
 
-/* Samples have their own report, because older controllers reject the field. */
 void
 agent_sync_report_samples(struct agent_sync *sync, struct value samples)
 {
@@ -205,7 +204,7 @@ poll_overflow(struct agent_sync *sync)
 	return overflows;
 }
 
-/* Reports the limits that the agent exceeds. Older controllers reject that field too. */
+/* Reports the limits that the agent exceeds. */
 static void
 report_limits(struct agent_sync *sync, struct arena *arena)
 {

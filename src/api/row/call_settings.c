@@ -422,15 +422,6 @@ spec_field(struct value spec, const struct call_field *f)
 	return is_option(f) ? NULL : value_object_find(spec, f->name);
 }
 
-bool
-call_settings_in_spec(struct value spec)
-{
-	for (const struct call_field *f = call_fields; f->name != NULL; f++)
-		if (spec_field(spec, f) != NULL)
-			return true;
-	return false;
-}
-
 struct value
 call_settings_merge(struct arena *arena, struct value spec, struct value from_policy,
     struct diag *diag)

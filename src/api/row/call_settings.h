@@ -91,9 +91,6 @@ MUST_CHECK enum err call_settings_check_field(const char *group, struct value na
 struct value call_settings_value(struct arena *arena, const struct call_settings *settings,
     enum call_form form);
 
-/* Returns true if a circuit's spec contains a call setting. */
-bool call_settings_in_spec(struct value spec);
-
 /* Merges a circuit's spec and its policy's settings into the normalized form, which
  * borrows from both. An invalid setting, which only another version of Regent can have
  * stored, is skipped and described in `diag`, which may be NULL. */

@@ -108,10 +108,9 @@ annotate_entries(const struct call *call, struct value rows)
 
 		items[i] = rows.items[i];
 		row_audit_read(items[i], &row);
-		if (str_eq_c(row.command, "pin_target") ||
-		    str_eq_c(row.command, "force_circuit"))
+		if (str_starts_with(row.command, STR("override_")))
 			items[i] = with_override(call, items[i], row.args);
-		if (str_eq_c(row.command, "restore")) {
+		if (str_eq_c(row.command, "restore_backup")) {
 			map_fini(&specs);
 			specs = (struct map){ 0 };
 		} else if (str_starts_with(row.command, STR("delete_"))) {

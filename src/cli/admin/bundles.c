@@ -94,11 +94,12 @@ run_bundle_push(const struct call *call)
 		    options->region, buf_str(&archive));
 	if (code == EXIT_OK)
 		code = confirm_and_call(&options->confirm, &client, call->arena,
-		    options->confirm.dry_run ? "bundle dry-run" : "bundle push",
+		    "bundle push",
 		    resource_args(call,
 			(struct wire_field[]){
 			    { "activate", value_bool(!options->no_activate) },
 			    { "from", value_string_c(path) },
+			    { "dry_run", value_bool(options->confirm.dry_run) },
 			    { NULL, VALUE_UNDEF } }),
 		    buf_str(&archive));
 	buf_fini(&archive);
@@ -120,7 +121,7 @@ run_bundle_source_list(const struct call *call)
 		{ NULL, NULL, false },
 	};
 
-	return resource_list(call, "bundle pull list", columns);
+	return resource_list(call, "bundle source list", columns);
 }
 
 static enum exit_code
@@ -130,7 +131,7 @@ run_bundle_source_set(const struct call *call)
 
 	if (options->region == NULL)
 		return command_usage(call->command, "--region is required");
-	return resource_call_and_print(call, "bundle pull", (struct wire_field[]){
+	return resource_call_and_print(call, "bundle source set", (struct wire_field[]){
 	    { "url", value_string_c(call->args[0]) },
 	    { "every_ns", value_int(options->every_ns) },
 	    { NULL, VALUE_UNDEF } });
@@ -169,7 +170,7 @@ run_in_region(const struct call *call, const char *cmd)
 static enum exit_code
 run_bundle_source_delete(const struct call *call)
 {
-	return run_in_region(call, "bundle pull stop");
+	return run_in_region(call, "bundle source delete");
 }
 
 static enum exit_code

@@ -67,7 +67,7 @@ run_recover(const struct call *call)
 static enum exit_code
 run_transfer_leader(const struct call *call)
 {
-	return send_request(call, "cluster transfer",
+	return send_request(call, "cluster transfer-leader",
 	    call->n_args == 0 ? NULL : call->args[0], NULL);
 }
 

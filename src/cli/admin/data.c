@@ -119,8 +119,9 @@ call_change(const struct call *call, const char *cmd, struct value extra, struct
 	confirm.yes = true;
 	if (client.timeout_ns == 0)
 		client.timeout_ns = CONFIRM_TIMEOUT_S * NS_PER_S;
-	return confirm_and_call(&confirm, &client, call->arena,
-	    confirm.dry_run ? "data dry-run" : cmd, request_args(call, extra), body);
+	return confirm_and_call(&confirm, &client, call->arena, cmd,
+	    value_object_with(call->arena, request_args(call, extra), value_string_c("dry_run"),
+		value_bool(confirm.dry_run)), body);
 }
 
 /* Detects a Rego reference given as PATH. It would be stored as a single path
@@ -167,7 +168,7 @@ run_data_source_set(const struct call *call)
 
 	if (is_reference(call))
 		return reject_reference(call);
-	return call_and_print(call, "data pull", wire_object(call->arena,
+	return call_and_print(call, "data source set", wire_object(call->arena,
 	    (struct wire_field[]){
 		{ "url", value_string_c(call->args[1]) },
 		{ "every_ns", value_int(options->every_ns) },
@@ -183,11 +184,7 @@ run_data_show(const struct call *call)
 static enum exit_code
 run_data_delete(const struct call *call)
 {
-	const struct data_options *options = call->options;
-
-	return call_change(call, "data delete", wire_object(call->arena, (struct wire_field[]){
-	    { "deletion", options->confirm.dry_run ? value_bool(true) : VALUE_UNDEF },
-	    { NULL, VALUE_UNDEF } }), STR(""));
+	return call_change(call, "data delete", value_object_from(NULL, 0), STR(""));
 }
 
 static enum exit_code

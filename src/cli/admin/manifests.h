@@ -6,8 +6,7 @@
  *	  eu/shop/circuit/payments: {service: payments}
  *
  * An object's owner is stored as a label in its spec. It therefore survives
- * backups and works with members of older versions. Replacing an object without
- * the label removes it from the control of `apply`. */
+ * backups. Replacing an object without the label removes it from the control of `apply`. */
 #pragma once
 
 #include "api/row/row.h"

@@ -19,7 +19,7 @@ run_auth_signing_key_add(const struct call *call)
 
 	if (code != EXIT_OK)
 		return code;
-	return resource_call_and_print(call, "key put", (struct wire_field[]){
+	return resource_call_and_print(call, "signing-key add", (struct wire_field[]){
 	    { "name", value_string_c(call->args[0]) },
 	    { "alg", value_string_c(signing_alg(&options->signing)) },
 	    { "pem", value_string(pem) }, { NULL, VALUE_UNDEF } });
@@ -28,7 +28,7 @@ run_auth_signing_key_add(const struct call *call)
 static enum exit_code
 run_auth_signing_key_delete(const struct call *call)
 {
-	return resource_call_and_print(call, "key delete", (struct wire_field[]){
+	return resource_call_and_print(call, "signing-key delete", (struct wire_field[]){
 	    { "name", value_string_c(call->args[0]) },
 	    { NULL, VALUE_UNDEF } });
 }
@@ -47,7 +47,7 @@ run_auth_signing_key_list(const struct call *call)
 		{ NULL, NULL, false },
 	};
 
-	return resource_list(call, "key list", columns);
+	return resource_list(call, "signing-key list", columns);
 }
 
 RESOURCE_COMMAND_ABOUT(auth_signing_key_add, "auth signing-key add", "NAME FILE", 2,

@@ -201,7 +201,7 @@ run_status(const struct call *call)
 	member_status_read(result, &status);
 	code = status.leader == 0 ? EXIT_NOLEADER : fetch(call, "health", &response);
 	if (code != EXIT_OK && fetch(call, "health local", &response) != EXIT_OK)
-		response = VALUE_UNDEF; /* An older version lacks both commands. */
+		response = VALUE_UNDEF;
 	report_read(response, &report);
 	if (!value_defined(response))
 		report.problems = value_array(NULL, 0);

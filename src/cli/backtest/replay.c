@@ -174,7 +174,7 @@ read_metrics(struct replay_job *job)
 {
 	struct arena *arena = job->arena;
 	enum exit_code code = replay_pages(job->client, arena,
-	    "history signals",
+	    "history metrics",
 	    wire_object(arena,
 		(struct wire_field[]){
 		    { "region", value_string_c(job->options->region) },

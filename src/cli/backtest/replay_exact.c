@@ -73,7 +73,7 @@ replay_download(struct client *client, struct arena *arena, struct str region,
 	enum exit_code code;
 
 	do {
-		code = client_send_request(client, "history named",
+		code = client_send_request(client, "history blob",
 		    wire_object(arena,
 			(struct wire_field[]){
 			    { "region", value_string(region) },

@@ -143,8 +143,8 @@ fetch_problems(struct doctor *doctor, bool has_leader)
 	if (report.problems.tag == VALUE_ARRAY)
 		doctor->problems = report.problems;
 	else if (doctor->client != NULL)
-		doctor_add(doctor, SECTION_CLUSTER, CHECK_FAIL, "Check your role, and upgrade the "
-		    "controllers to this version.", "Cannot read the problems: %s", response.text);
+		doctor_add(doctor, SECTION_CLUSTER, CHECK_FAIL, "Check your role.",
+		    "Cannot read the problems: %s", response.text);
 	if (str_eq_c(report.health, "unknown"))
 		doctor_add(doctor, SECTION_OTHER, CHECK_WARN, "Try again after the next tick.",
 		    "The leader has not evaluated everything yet");

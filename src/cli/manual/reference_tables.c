@@ -237,21 +237,6 @@ static const struct entry metrics[] = {
 #undef X
 };
 
-#define KIND_COMMAND "command"
-#define KIND_FLAG "regent flag"
-#define KIND_CONTROLLER_KEY "regentd key"
-#define KIND_AGENT_KEY "regent-agent key"
-#define KIND_SETTING "setting"
-#define KIND_GUARD "guard"
-#define KIND_JSON_KEY "JSON key"
-#define KIND_URL "URL"
-static const struct entry deprecated[] = {
-#define DEPRECATED(kind, old_name, new_name) \
-	{ old_name, KIND_##kind, "", "Use `" new_name "`." },
-#include "base/deprecated.def"
-#undef DEPRECATED
-};
-
 static const struct entry opa_keys[] = {
 #define KEY(path, type, description) { path, #type, "", description },
 #include "opa/server/config_keys.def"
@@ -345,7 +330,7 @@ static const struct {
 	LIST(hook), LIST(observer), LIST(sources), LIST(source_statsd),
 	LIST(source_scrape), LIST(source_push), LIST(source_group),
 	LIST(source_rule), LIST(source_signals), LIST(scenario),
-	LIST(scenario_event), LIST(guards), LIST(deprecated),
+	LIST(scenario_event), LIST(guards),
 	LIST(opa_keys), LIST(opa_unsupported),
 #undef LIST
 };

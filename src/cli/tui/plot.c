@@ -123,13 +123,11 @@ sample_metric(const struct plot *plot, const struct value_pair *metric)
 	for (size_t i = 0; i < plot->n; i++) {
 		int64_t after_s = (series->to - series->from) * (int64_t)i / (int64_t)plot->n;
 
-		if (series->step <= 0) /* An older controller sends one value per point. */
-			points[i] = chart_point(value_get(metric->val, value_int((int64_t)i)));
-		else if (i + 1 == plot->n || series->from + after_s >= series->measured_until)
+		if (i + 1 == plot->n || series->from + after_s >= series->measured_until)
 			points[i] = chart_point(value_get(series->current, metric->key));
 		else
 			points[i] = chart_point(value_get(metric->val,
-			    value_int(after_s / series->step)));
+			    value_int(after_s / MAX(series->step, (int64_t)1))));
 	}
 	return points;
 }

@@ -443,7 +443,7 @@ set_override(struct top *top, const struct screen_object *object)
 	if (!prompt("Reason: ", note) || note[0] == '\0')
 		return;
 	IGNORE_RESULT(request(top, top->arena,
-	    object->circuit ? "circuit force" : "target set",
+	    object->circuit ? "circuit override" : "target override",
 	    (const struct wire_field[]){ { "key", value_string(object->key) },
 		{ "state",
 		    object->circuit ? value_string_c(input) : VALUE_UNDEF },
@@ -462,7 +462,7 @@ remove_override(struct top *top, const struct screen_object *object)
 
 	if (prompt("Reason for removing the override: ", note) && note[0] != '\0')
 		IGNORE_RESULT(request(top, top->arena,
-		    object->circuit ? "circuit release" : "target resume",
+		    object->circuit ? "circuit release" : "target release",
 		    (const struct wire_field[]){
 			{ "key", value_string(object->key) },
 			{ "note", value_string_c(note) },

@@ -76,7 +76,7 @@ enrollment_create_token(const struct enrollment *enrollment,
 	const struct runtime *rt = enrollment->rt;
 	struct token_proposal *proposal = arena_alloc(request->arena,
 	    sizeof(*proposal));
-	const struct state_command command = { .kind = STATE_PUT_TOKEN,
+	const struct state_command command = { .kind = STATE_CREATE_JOIN_TOKEN,
 		.args = request->args, .principal = request->principal,
 		.rbac_enforced = request->rbac_enforced,
 		.client = request->client, .seq = request->seq };
@@ -134,7 +134,7 @@ redeem_token(struct request *request)
 {
 	struct arena *arena = request->arena;
 	char used[SHA256_HEX_SIZE];
-	struct state_command command = { .kind = STATE_USE_TOKEN,
+	struct state_command command = { .kind = STATE_USE_JOIN_TOKEN,
 		.principal = request->principal };
 	struct diag diag = { 0 };
 	struct enroll_args enroll_args;
@@ -161,7 +161,7 @@ redeem_token(struct request *request)
 		return;
 	}
 	if (e == OK) {
-		command.args = wire_object(arena, ARGS_FIELDS(use_token,
+		command.args = wire_object(arena, ARGS_FIELDS(use_join_token,
 		    .agent = value_string(enroll_args.agent),
 		    .region = value_string(enroll_args.region),
 		    .proof = value_string(token.proof),
@@ -267,7 +267,7 @@ forward_to_leader(void *data)
 	struct request *request = data;
 	const struct wire_message message = { .type = WIRE_FORWARD,
 		.fields = wire_object(request->arena, WIRE_FIELDS(request,
-		    .cmd = value_string_c("agent enrol"),
+		    .cmd = value_string_c("agent enroll"),
 		    .args = request->args,
 		    .timeout_ms = value_int(LEADER_TIMEOUT_MS))) };
 
@@ -316,7 +316,7 @@ enrollment_serve(struct enrollment *enrollment, const struct http_request *http,
 }
 
 static const struct rpc_command commands[] = {
-	{ "agent enrol", ROW_ADMIN, SCOPE_ALL_REGIONS, ROUTE_LEADER,
+	{ "agent enroll", ROW_ADMIN, SCOPE_ALL_REGIONS, ROUTE_LEADER,
 	    redeem_token, NULL },
 	{ NULL },
 };

@@ -15,7 +15,6 @@ enum {
 struct candidate { /* an agent whose registration has expired */
 	char *agent; /* REGION/ID */
 	int64_t last;
-	bool shared_id; /* The command must name the region. */
 };
 
 struct agent_gc {
@@ -50,12 +49,9 @@ propose_delete(struct agent_gc *gc, const struct candidate *expired)
 		.args = wire_object(arena,
 		    ARGS_FIELDS(delete_agent,
 			.agent = value_string(region_key_name(key)),
-			.region = expired->shared_id ?
-			    value_string(region_key_region(key)) : VALUE_UNDEF,
+			.region = value_string(region_key_region(key)),
 			.last = value_int(expired->last),
-			.note = value_string_c(arena_printf(arena,
-			    "%s: expired",
-			    expired->agent)))), /* same format as `cluster agent delete` */
+			.note = value_string_c("expired"))),
 		.principal = runtime_principal(gc->rt, arena) };
 	struct diag diag = { 0 };
 
@@ -83,16 +79,13 @@ scan_page(struct agent_gc *gc, struct state_view *view,
 		return e;
 	for (uint32_t i = 0; i < page.rows.len; i++) {
 		struct row_agent row;
-		struct value unused;
 		struct str key;
 
 		row_agent_read(page.rows.items[i], &row);
 		key = AGENT_KEY(row.region, row.agent);
 		if (row.last < gc->before)
 			vec_push(&gc->candidates, ((struct candidate){
-			    mem_memdup0(key.p, key.len), row.last,
-			    state_get(view, STATE_TABLE_AGENT, row.agent, arena,
-				&unused, NULL) == ERR_CONFLICT }));
+			    mem_memdup0(key.p, key.len), row.last }));
 	}
 	query->cursor = page.next;
 	return page.next.len == 0 ? ERR_NOTFOUND : OK;

@@ -124,8 +124,8 @@ record_actuation(struct lease_service *leases, struct lease_target *leased,
 	if (!lessor_should_record(leased, claim->revision, &lost))
 		return false;
 	arena = arena_new();
-	if (propose(leases, leased, STATE_DONE_TARGET,
-	    ARGS_FIELDS(done_target,
+	if (propose(leases, leased, STATE_RECORD_ACTUATION,
+	    ARGS_FIELDS(record_actuation,
 	    .key = value_string_c(leased->key),
 	    .token = wire_u64(arena, leased->token),
 	    .revision = wire_u64(arena, claim->revision),
@@ -141,8 +141,8 @@ grant(struct lease_service *leases, const struct lessor_grant *grant)
 {
 	struct arena *arena = arena_new();
 
-	if (propose(leases, grant->target, STATE_LEASE_TARGET,
-	    ARGS_FIELDS(lease_target,
+	if (propose(leases, grant->target, STATE_GRANT_LEASE,
+	    ARGS_FIELDS(grant_lease,
 	    .key = value_string_c(grant->target->key),
 	    .agent = value_string_c(grant->lessee->agent),
 	    .token = wire_u64(arena, grant->target->token),
@@ -170,9 +170,7 @@ load_lessee(struct lease_service *leases, struct str region, struct str id,
 		state_view_close(view);
 	}
 	row_agent_read(row, &agent);
-	/* An older member forwards the request without adding the region. */
-	lessee = lessor_agent(&leases->lessor,
-	    AGENT_KEY(agent.known ? agent.region : region, id));
+	lessee = lessor_agent(&leases->lessor, AGENT_KEY(region, id));
 	if (lessee != NULL && agent.known)
 		row_agent_read(value_copy(lessee->arena, row), &lessee->row);
 	return lessee;

@@ -39,7 +39,7 @@ struct agent_liveness {
 	int64_t
 	    due_ns; /* theoretical arrival time of the report rate limiter */
 
-	struct buf status; /* its last NODE_STATUS as MessagePack; empty from older agents */
+	struct buf status; /* its last NODE_STATUS as MessagePack, or empty */
 	bool status_has_problem; /* saves decoding the status of a healthy agent */
 	bool is_stale; /* it does not follow the state, according to that status */
 	size_t n_reached; /* controllers that it reaches, according to that status */

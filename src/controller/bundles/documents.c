@@ -21,7 +21,6 @@
 	FIELD(create_region, BOOL, OPTIONAL, "allow an unknown region") \
 	FIELD(stop_on_difference, BOOL, OPTIONAL, "stop if the dry run differs") \
 	FIELD(dry_run, BOOL, OPTIONAL, "validate only; change nothing") \
-	FIELD(deletion, BOOL, OPTIONAL, "the dry run is that of a deletion") \
 	FIELD(approve, STR, OPTIONAL, "reason to apply a change that would be held") \
 	FIELD(purge, BOOL, OPTIONAL, "a deletion also removes the versions") \
 	FIELD(note, STR, OPTIONAL, "reason, for the audit log") \
@@ -346,7 +345,6 @@ propose(struct submission *submission)
 {
 	const struct document *d = &submission->document;
 	struct replica *replica = submission->service->replica;
-	bool versioned = replica_members_support(replica, STATE_ENTRY_ROLLOUT_VERDICTS);
 	struct state_command command = { .kind = d->deletion ? STATE_DELETE_DATA : STATE_PUT_DATA,
 		.rbac_enforced = d->rbac_enforced,
 		.principal = d->principal, .client = d->client, .seq = d->seq };
@@ -362,9 +360,9 @@ propose(struct submission *submission)
 	    .note = d->note,
 	    .from = d->pull == 0 && !d->deletion ? value_string_c(d->from) : VALUE_UNDEF,
 	    .source_revision = d->pull == 0 ? VALUE_UNDEF : wire_u64(submission->arena, d->pull),
-	    .review = versioned ? review_value(submission) : VALUE_UNDEF));
-	/* Older members cannot hold a change, and a held deletion would not purge. */
-	if (must_hold(submission) && (!versioned || submission->args.purge))
+	    .review = review_value(submission)));
+	/* A held deletion would not purge. */
+	if (must_hold(submission) && submission->args.purge)
 		e = err_set(&diag, ERR_REFUSED, "the change needs --approve REASON: " STR_FMT,
 		    STR_ARG(submission->dry_run.reason));
 	else
@@ -517,15 +515,6 @@ run_data_delete(struct request *request)
 	submit_request(request, true);
 }
 
-/* A dry run is a separate command, because an older controller would ignore the argument. */
-static void
-run_data_dry_run(struct request *request)
-{
-	request->args = value_object_with(request->arena, request->args,
-	    value_string_c("dry_run"), value_bool(true));
-	submit_request(request, get_document_args(request).deletion);
-}
-
 /* Lists the document's versions, newest first. */
 static enum err
 list_versions(struct request *request, struct state_view *view, struct value *ret,
@@ -632,8 +621,6 @@ const struct rpc_command document_commands[] = {
 	    run_data_put, document_args_specs },
 	{ "data delete", ROW_AUTHOR, SCOPE_REGION, ROUTE_LEADER,
 	    run_data_delete, document_args_specs },
-	{ "data dry-run", ROW_AUTHOR, SCOPE_REGION, ROUTE_LEADER,
-	    run_data_dry_run, document_args_specs },
 	{ "data history", ROW_VIEWER, SCOPE_REGION, ROUTE_READ,
 	    run_data_history, document_args_specs },
 	{ "data show", ROW_VIEWER, SCOPE_REGION, ROUTE_READ,

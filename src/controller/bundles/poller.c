@@ -154,7 +154,7 @@ record_status(const struct source *source, const char *error)
 	if (str_eq_c(row.error.text, line))
 		goto out;
 	/* Bundles use the same arguments, without a path. */
-	command.args = wire_object(arena, ARGS_FIELDS(note_pull,
+	command.args = wire_object(arena, ARGS_FIELDS(record_data_error,
 	    .region = value_string(row.region),
 	    .path = row_text(row.path),
 	    .source_revision = wire_u64(arena, source->revision),
@@ -539,10 +539,10 @@ remove_deleted(struct source_poller *poller)
 }
 
 static const struct source_kind kinds[] = {
-	{ "document", STATE_TABLE_DATA, STATE_NOTE_PULL, METRIC_PULLS,
+	{ "document", STATE_TABLE_DATA, STATE_RECORD_DATA_ERROR, METRIC_PULLS,
 	    METRIC_PULLED_AT, STATE_DATA_MAX, PULL_TIMEOUT_MS, 0,
 	    submit_document },
-	{ "bundle", STATE_TABLE_PULL, STATE_NOTE_BUNDLE,
+	{ "bundle", STATE_TABLE_PULL, STATE_RECORD_BUNDLE_ERROR,
 	    METRIC_BUNDLE_PULLS, METRIC_BUNDLE_PULLED_AT, STATE_BUNDLE_MAX,
 	    PULL_BUNDLE_TIMEOUT_MS, BACKOFF_MAX_S * NS_PER_S, submit_bundle },
 };

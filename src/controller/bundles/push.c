@@ -294,14 +294,13 @@ on_committed(enum err e, const struct state_result *result, void *data)
 		    result->revision);
 }
 
-/* Adds the arguments that members older than STATE_ENTRY_ROLLOUT_VERDICTS lack. */
+/* Adds the arguments that a push shares with an activation and a rollout. */
 static struct value
 with_staging_args(const struct push *push, struct value args)
 {
 	struct arena *arena = push->request->arena;
 
 	return value_merge(arena, args, wire_object(arena, ARGS_FIELDS(start_rollout,
-	    .judged = value_defined(push->plan.rules) ? value_bool(true) : VALUE_UNDEF,
 	    .approve = row_text(push->args.approve), .staging = push->plan.kept,
 	    .text = wire_text_c(push->plan.audit))));
 }
@@ -340,8 +339,8 @@ on_baseline_uploaded(enum err e, const struct state_result *result, void *data)
 	struct push *push = data;
 	struct request *request = push->request;
 	const struct state_command command = {
-		.kind = STATE_PUT_BUNDLE,
-		.args = wire_object(request->arena, ARGS_FIELDS(put_bundle,
+		.kind = STATE_PUSH_BUNDLE,
+		.args = wire_object(request->arena, ARGS_FIELDS(push_bundle,
 		    .region = value_string(request->routing.region),
 		    .sha256 = value_string_c(push->baseline_sha256),
 		    .size = wire_u64(request->arena, push->plan.baseline.len),
@@ -371,10 +370,7 @@ propose(struct push *push, const struct state_command *command)
 		submit(push, &push->command, on_committed);
 		return;
 	}
-	/* In a mixed cluster an approval is refused rather than dropped. */
-	if (push->args.approve.len != 0 ||
-	    replica_members_support(request->replica, STATE_ENTRY_ROLLOUT_VERDICTS))
-		push->command.args = with_staging_args(push, command->args);
+	push->command.args = with_staging_args(push, command->args);
 	if (baseline.len == 0) {
 		submit(push, &push->command, on_committed);
 		return;
@@ -392,7 +388,7 @@ on_uploaded(enum err e, const struct state_result *result, void *data)
 	struct request *request = push->request;
 	struct arena *arena = request->arena;
 	struct state_command command = {
-		.kind = STATE_PUT_BUNDLE,
+		.kind = STATE_PUSH_BUNDLE,
 		.principal = request->principal,
 		.rbac_enforced = request->rbac_enforced,
 		.client = request->client,
@@ -403,7 +399,7 @@ on_uploaded(enum err e, const struct state_result *result, void *data)
 		fail_proposal(push, e, result);
 		return;
 	}
-	command.args = wire_object(arena, ARGS_FIELDS(put_bundle,
+	command.args = wire_object(arena, ARGS_FIELDS(push_bundle,
 	    .region = value_string(request->routing.region),
 	    .sha256 = value_string_c(push->sha256),
 	    .size = wire_u64(arena, push->bytes.len),
@@ -445,11 +441,6 @@ finish_early(struct push *push)
 {
 	struct request *request = push->request;
 
-	if (push->validation.code == OK && value_defined(push->plan.rules) &&
-	    !replica_members_support(request->replica, STATE_ENTRY_ROLLOUT))
-		validation_fail(&push->validation, ERR_REFUSED,
-		    "a member runs an older "
-		    "version that does not support rollouts: upgrade it first");
 	/* The next poll tries again. */
 	if (must_hold(push) && push->source_revision != 0 && push->dry_run.may_pass_later)
 		validation_fail(&push->validation, ERR_BUSY, STR_FMT,
@@ -488,7 +479,7 @@ on_version_checked(void *data)
 	struct request *request = push->request;
 	bool in_steps = value_defined(push->plan.rules);
 	struct state_command command = {
-		.kind = in_steps ? STATE_START_ROLLOUT : STATE_ACTIVATE,
+		.kind = in_steps ? STATE_START_ROLLOUT : STATE_ACTIVATE_BUNDLE,
 		.args = wire_object(request->arena, ARGS_FIELDS(start_rollout,
 		    .region = wire_text(request->routing.region),
 		    .version = wire_u64(request->arena, push->args.version),
@@ -624,19 +615,7 @@ run_bundle_push(struct request *request)
 	bundle_push(request->service, request, 0);
 }
 
-/* A dry run is a separate command, because an older controller ignores unknown
- * arguments and would activate the bundle. It rejects an unknown command. */
-static void
-run_bundle_dry_run(struct request *request)
-{
-	request->args = value_object_with(request->arena, request->args,
-	    value_string_c("dry_run"), value_bool(true));
-	run_bundle_push(request);
-}
-
 const struct rpc_command push_commands[] = {
-	{ "bundle dry-run", ROW_AUTHOR, SCOPE_REGION, ROUTE_LEADER,
-	    run_bundle_dry_run, push_args_specs },
 	{ "bundle push", ROW_AUTHOR, SCOPE_REGION, ROUTE_LEADER,
 	    run_bundle_push, push_args_specs },
 	{ "bundle activate", ROW_AUTHOR, SCOPE_REGION, ROUTE_LEADER,

@@ -34,16 +34,15 @@ resolve_rollback(struct reactivation *r, struct state_view *view,
     const struct row_active *active, bool verify)
 {
 	struct arena *arena = r->request->arena;
-	struct args_rollback args;
+	struct args_rollback_bundle args;
 	struct row_version version;
 	enum err e;
 
-	args_rollback_read(r->args, &args);
+	args_rollback_bundle_read(r->args, &args);
 	if (args.version == 0 && state_rollout_in_progress(&active->rollout)) {
-		r->kind = STATE_TURN_ROLLOUT;
-		r->args = wire_object(arena, ARGS_FIELDS(turn_rollout,
+		r->kind = STATE_ABORT_ROLLOUT;
+		r->args = wire_object(arena, ARGS_FIELDS(abort_rollout,
 		    .region = value_string(active->region),
-		    .to = row_enum_value(ROW_ENUM_phase, ROW_STOPPED),
 		    .note = wire_text(args.note)));
 	} else {
 		e = state_rollback_version(view, active, args.version, arena,
@@ -56,15 +55,6 @@ resolve_rollback(struct reactivation *r, struct state_view *view,
 	set_arg(r, "if_revision", args.if_revision == UINT64_MAX ?
 	    active->revision : args.if_revision);
 	return OK;
-}
-
-static bool
-is_abort(const struct reactivation *r)
-{
-	struct args_turn_rollout args;
-
-	args_turn_rollout_read(r->args, &args);
-	return str_eq_c(args.to, row_enum_name(ROW_ENUM_phase, ROW_STOPPED));
 }
 
 /* An abort during the watch reactivates the baseline. */
@@ -87,14 +77,14 @@ resolve(struct reactivation *r, struct state_view *view)
 {
 	struct request *request = r->request;
 	bool verify = signature_is_required(view, r->owner);
-	struct args_rollback args; /* delete_bundle has the same arguments */
+	struct args_rollback_bundle args; /* delete_bundle has the same arguments */
 	struct value row = VALUE_UNDEF;
 	struct row_active active;
 	enum err e;
 
-	args_rollback_read(r->args, &args);
+	args_rollback_bundle_read(r->args, &args);
 	r->deletes_active = r->kind == STATE_DELETE_BUNDLE && args.version == 0;
-	if (!verify && (r->kind != STATE_ROLLBACK || args.version == 0))
+	if (!verify && (r->kind != STATE_ROLLBACK_BUNDLE || args.version == 0))
 		return OK;
 	/* A retry must get its original result, although the state has moved on. */
 	if (state_is_duplicate(view, request->client, request->seq))
@@ -107,9 +97,9 @@ resolve(struct reactivation *r, struct state_view *view)
 	e = state_get(view, STATE_TABLE_ACTIVE, r->owner, request->arena, &row,
 	    &r->diag);
 	row_active_read(row, &active);
-	if (r->kind == STATE_ROLLBACK)
+	if (r->kind == STATE_ROLLBACK_BUNDLE)
 		return e == OK ? resolve_rollback(r, view, &active, verify) : e;
-	if (is_abort(r))
+	if (r->kind == STATE_ABORT_ROLLOUT)
 		return state_rollout_is_watching(&active.rollout) ?
 		    resolve_baseline(r, view, &active) : OK;
 	r->sha256 = r->kind == STATE_DELETE_BUNDLE ? active.sha256 :
@@ -179,10 +169,6 @@ finish(void *data)
 	if (r->e == OK && r->sha256.len != 0)
 		r->e = signature_confirm(r->request->replica,
 		    r->request->routing.region, &r->proof, &r->diag);
-	if (r->kind == STATE_ROLLBACK &&
-	    replica_members_support(r->request->replica, STATE_ENTRY_ROLLOUT_VERDICTS))
-		r->args = value_object_with(r->request->arena, r->args,
-		    value_string_c("restore"), value_bool(true));
 	if (r->e != OK)
 		request_fail_diag(r->request, &r->diag);
 	else if (r->dry_run.verdict > ROW_VERDICT_PASSED)

@@ -22,7 +22,7 @@ struct bundle_service *bundle_service_new(const struct runtime *rt,
 void bundle_start_rollout(struct bundle_service *service,
     struct request *request);
 
-/* Proposes STATE_ROLLBACK, STATE_DELETE_BUNDLE or a command that resumes
+/* Proposes STATE_ROLLBACK_BUNDLE, STATE_DELETE_BUNDLE or a command that resumes
  * or aborts a rollout, if the stored version that it puts in control is allowed in
  * the region, and responds. `args` must live as long as the request. */
 void bundle_reactivate(struct bundle_service *service, struct request *request,

@@ -236,10 +236,6 @@ const struct config_program controller_program = {
 	    "is unknown. regent-kubernetes(7) describes the setup.",
 	.subcommands = controller_subcommands,
 	.keys = controller_keys,
-	.aliases = DEPRECATED_CONTROLLER_KEY,
-	.removed_keys = (const struct config_removed_key[]){
-	    { "feed-address", "agent-address" }, { "ask-address", "agent-address" },
-	    { "report-address", "agent-address" }, { NULL, NULL } },
 	.sections = controller_sections,
 	.limits = true,
 };

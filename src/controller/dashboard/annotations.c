@@ -16,24 +16,24 @@ static const struct {
 	enum state_command_kind command;
 	const char *kind, *label;
 } annotations[] = {
-	{ STATE_PUT_BUNDLE, "bundle", "new bundle" },
-	{ STATE_ACTIVATE, "bundle", "bundle" },
-	{ STATE_ROLLBACK, "bundle", "rolled back to bundle" },
+	{ STATE_PUSH_BUNDLE, "bundle", "new bundle" },
+	{ STATE_ACTIVATE_BUNDLE, "bundle", "bundle" },
+	{ STATE_ROLLBACK_BUNDLE, "bundle", "rolled back to bundle" },
 	{ STATE_PUT_DATA, "data", "new document" },
 	{ STATE_DELETE_DATA, "data", "document deleted" },
 	{ STATE_APPROVE_DATA, "data", "document approved" },
 	{ STATE_ROLLBACK_DATA, "data", "document rolled back" },
 	{ STATE_PUT_TARGET, "operator", "put" },
 	{ STATE_DELETE_TARGET, "operator", "deleted" },
-	{ STATE_PIN_TARGET, "operator", "overridden" },
+	{ STATE_OVERRIDE_TARGET, "operator", "overridden" },
 	{ STATE_RELEASE_TARGET, "operator", "released" },
 	{ STATE_PUT_CIRCUIT, "operator", "put" },
 	{ STATE_DELETE_CIRCUIT, "operator", "deleted" },
-	{ STATE_FORCE_CIRCUIT, "operator", "forced" },
+	{ STATE_OVERRIDE_CIRCUIT, "operator", "overridden" },
 	{ STATE_RELEASE_CIRCUIT, "operator", "released" },
 };
 
-/* Returns a label such as "checkout overridden at 12" or "eu rolled back to bundle 14". */
+/* Returns a label such as "checkout overridden to 12" or "eu rolled back to bundle 14". */
 static const char *
 short_text(struct arena *arena, struct str key, const char *label,
     struct value args)
@@ -50,10 +50,10 @@ short_text(struct arena *arena, struct str key, const char *label,
 		return arena_printf(arena, STR_FMT " %s %llu", STR_ARG(key),
 		    label, (unsigned long long)audit_args.version);
 	if (audit_args.replicas != UINT64_MAX)
-		return arena_printf(arena, STR_FMT " %s at %llu", STR_ARG(key),
+		return arena_printf(arena, STR_FMT " %s to %llu", STR_ARG(key),
 		    label, (unsigned long long)audit_args.replicas);
 	return arena_printf(arena, STR_FMT " %s%s" STR_FMT, STR_ARG(key), label,
-	    audit_args.state.len != 0 ? " " : "", STR_ARG(audit_args.state));
+	    audit_args.state.len != 0 ? " to " : "", STR_ARG(audit_args.state));
 }
 
 static bool

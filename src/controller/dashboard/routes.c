@@ -13,7 +13,7 @@ enum {
 	ACTION_BODY_MAX = 8 << 10,
 };
 
-#define CSRF_HEADER "Regent-Act" /* a cross-site form cannot send a custom header */
+#define CSRF_HEADER "Regent-Action" /* a cross-site form cannot send a custom header */
 
 static const struct http_field fields[] = {
 	{ "Cache-Control", "no-store" },
@@ -419,15 +419,14 @@ dashboard_serve(struct dashboard *dashboard, const struct http_request *request,
 static const struct {
 	const char *name, *command;
 } actions[] = {
-	{ "force", "circuit force" },
-	{ "release", "circuit release" },
-	{ "hold", "target set" },
-	{ "pause", "target pause" },
-	{ "resume", "target resume" },
-	{ "rollback", "bundle rollback" },
-	{ "approve", "rollout approve" },
-	{ "promote", "rollout promote" },
-	{ "abort", "rollout abort" },
+	{ "target/override", "target override" },
+	{ "target/release", "target release" },
+	{ "circuit/override", "circuit override" },
+	{ "circuit/release", "circuit release" },
+	{ "bundle/rollback", "bundle rollback" },
+	{ "rollout/approve", "rollout approve" },
+	{ "rollout/promote", "rollout promote" },
+	{ "rollout/abort", "rollout abort" },
 };
 
 /* Returns true if the request comes from the dashboard itself and not from

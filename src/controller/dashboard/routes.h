@@ -47,13 +47,12 @@
  *     Server-sent events: `overview` (the overview, first and whenever it changes),
  *     `decision` {key, time, before, after, reason} and `audit` (an annotation).
  *     Event IDs are revisions. A keepalive comment is sent every 10 seconds.
- *   POST actions/force     {key, state: open or closed, for, note}
- *   POST actions/hold      {key, replicas, for, note}
- *   POST actions/pause     {key, for, note}
- *   POST actions/release   {key, note}, which ends a circuit's override
- *   POST actions/resume    {key, note}, which ends a target's override
- *   POST actions/rollback  {region, version, note}
- *     `for` is a duration, such as "1h". Actions require a note and the header "Regent-Act: 1".
+ *   POST actions/target/override   {key, replicas, for, note}; `replicas` is optional
+ *   POST actions/circuit/override  {key, state: open or closed, for, note}
+ *   POST actions/target/release, actions/circuit/release  {key, note}
+ *   POST actions/bundle/rollback, actions/rollout/approve, actions/rollout/promote,
+ *        actions/rollout/abort  {region, version, note}
+ *     `for` is a duration, such as "1h". Actions require a note and the header "Regent-Action: 1".
  *
  * An operator sees the objects for which it has a role, and has the same
  * permissions as in the CLI. A client with a static token, and an anonymous

@@ -247,13 +247,11 @@ prepare_forecaster(struct walk *walk, struct str key, struct arena *arena)
 {
 	struct tick_job *job = walk->job;
 	struct forecasters *set = windows_forecasters(job->evaluator->windows);
-	struct value checkpoint = VALUE_UNDEF;
+	struct value checkpoint;
 
 	windows_lock(job->evaluator->windows);
 	forecasters_acquire(set, walk->view, key, job->number, arena);
-	if (job->stores_forecasts)
-		checkpoint = forecasters_checkpoint(set, key,
-		    job->tick_ns / NS_PER_S, job->arena);
+	checkpoint = forecasters_checkpoint(set, key, job->tick_ns / NS_PER_S, job->arena);
 	windows_unlock(job->evaluator->windows);
 	if (value_defined(checkpoint))
 		avec_push(job->arena, &job->forecasts, checkpoint);
@@ -441,7 +439,7 @@ evaluate_rollouts(struct tick_job *job, struct state_view *view,
 		if (region->job != job->number)
 			region_refresh(region, view); /* the region has only circuits */
 		for (size_t n = rollout_evaluate(&region->rollout, view,
-				tick, job->stores_verdicts, job->arena, commands),
+				tick, job->arena, commands),
 			    k = 0;
 		     k < n; k++)
 			avec_push(job->arena, &job->commands, commands[k]);
@@ -811,7 +809,7 @@ decide_all(struct tick_job *job, struct state_view *view, struct diag *diag)
 	*tick = pipeline_tick_init(windows_store(job->evaluator->windows),
 	    job->tick_ns, job->period_ns, NULL);
 	tick->queried = job->queried;
-	tick->store_baselines = job->baselines;
+	tick->store_baselines = true;
 	tick->learn = is_tick;
 	tick->is_event = job->is_event;
 	tick->scratch = arena_new();

@@ -60,15 +60,12 @@ struct tick_job {
 	VEC(struct value) forecasts; /* checkpoints of forecasters */
 	VEC(struct value) rollups; /* records of the targets in observe mode */
 	uint64_t term; /* 0 unless this member leads */
-	bool stores_verdicts; /* all members support those of rollouts */
-	bool stores_forecasts; /* all members support their checkpoints */
-	bool stores_rollups; /* all members support them */
 	/* If not empty, only these targets are evaluated, between two ticks. */
 	VEC(struct str) woken;
 	bool is_polled; /* their queries have woken them, not a request */
 	bool is_event; /* evaluates the queued events of its kind; not a tick */
 	bool watch; /* updates the window subscriptions; not a tick */
-	bool records_inputs, baselines; /* all members support recordings, and baselines */
+	bool records_inputs; /* this member keeps a history */
 	struct diag diag; /* set if `failed` */
 	bool failed;
 	struct map stale; /* keys whose decision the state machine dropped */

@@ -279,17 +279,7 @@ job_start(struct evaluator *evaluator, const struct scheduler_step *step)
 	job->kind = job->watch ? TICK_TARGETS : step->kind;
 	job->tick_ns = step->tick_ns;
 	job->arena = arena_new();
-	job->records_inputs = replica_history(evaluator->replica) != NULL &&
-	    replica_members_support(evaluator->replica,
-		STATE_ENTRY_RECORDED_INPUTS);
-	job->baselines = replica_members_support(evaluator->replica,
-	    STATE_ENTRY_BASELINE);
-	job->stores_verdicts = replica_members_support(evaluator->replica,
-	    STATE_ENTRY_ROLLOUT_VERDICTS);
-	job->stores_forecasts = replica_members_support(evaluator->replica,
-	    STATE_ENTRY_FORECAST);
-	job->stores_rollups = replica_members_support(evaluator->replica,
-	    STATE_ENTRY_KUBERNETES);
+	job->records_inputs = replica_history(evaluator->replica) != NULL;
 	job->term = scheduler->term;
 	job->period_ns = scheduler->period_ns[job->kind];
 	job->queried = job->waiting = job->waited = job->circuits = VALUE_UNDEF;
@@ -326,7 +316,7 @@ static bool
 rewind_start(struct evaluator *evaluator, const struct scheduler_step *step,
     const struct scheduler_now *now)
 {
-	struct state_command command = { .kind = STATE_REWIND };
+	struct state_command command = { .kind = STATE_REWIND_CLOCK };
 	struct arena *arena = arena_new();
 	struct diag diag = { 0 };
 	enum err e;
@@ -334,7 +324,7 @@ rewind_start(struct evaluator *evaluator, const struct scheduler_step *step,
 	log_warn("rewinding tick times to the current clock: by_s=%lld",
 	    (long long)(step->by_ns / NS_PER_S));
 	command.principal = runtime_principal(evaluator->rt, arena);
-	command.args = wire_object(arena, ARGS_FIELDS(rewind,
+	command.args = wire_object(arena, ARGS_FIELDS(rewind_clock,
 	    .to = value_int(now->wall_ns),
 	    .by_ns = value_int(step->by_ns)));
 	e = replica_submit(evaluator->replica, &command, rewind_done, evaluator,

@@ -87,11 +87,11 @@ on_audit_done(enum err e, const struct state_result *result, void *data)
 static void
 audit_ineffective_shedding(struct tick_job *job, const struct tick_outcome *outcome)
 {
-	struct state_command command = { .kind = STATE_AUDIT };
+	struct state_command command = { .kind = STATE_RECORD_EVENT };
 	struct diag diag = { 0 };
 
 	command.principal = runtime_principal(job->evaluator->rt, job->arena);
-	command.args = wire_object(job->arena, ARGS_FIELDS(audit,
+	command.args = wire_object(job->arena, ARGS_FIELDS(record_event,
 	    .event = value_string_c("no_help"),
 	    .key = value_string(outcome->key),
 	    .text = value_string_c(outcome->result.shedding_ineffective)));
@@ -413,8 +413,7 @@ propose_whole_tick(struct tick_job *job)
 {
 	propose_commands(job);
 	propose_forecasts(job);
-	if (job->stores_rollups)
-		propose_rollups(job);
+	propose_rollups(job);
 	if (job->records_inputs && job->kind == TICK_TARGETS && tick_job_is_tick(job))
 		propose_checkpoint(job);
 }

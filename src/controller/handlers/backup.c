@@ -193,9 +193,7 @@ on_audited(struct request *audit, enum err code, const char *text,
 	UNUSED(result);
 	UNUSED(revision);
 	UNUSED(more);
-	/* A leader of an older version does not know the command. */
-	if (code == OK || (code == ERR_INVAL &&
-	    !replica_members_support(audit->replica, STATE_ENTRY_SECURITY)))
+	if (code == OK)
 		start_backup(audit->owner);
 	else
 		request_fail(audit->owner, code, "cannot record the backup in the "
@@ -222,8 +220,8 @@ run_backup(struct request *request)
 static void
 run_backup_audit(struct request *request)
 {
-	request_propose(request, STATE_AUDIT, wire_object(request->arena,
-	    ARGS_FIELDS(audit, .event = value_string_c("backup"),
+	request_propose(request, STATE_RECORD_EVENT, wire_object(request->arena,
+	    ARGS_FIELDS(record_event, .event = value_string_c("backup"),
 		.text = value_string_c("requested a backup"))));
 }
 
@@ -274,18 +272,7 @@ on_chunk_stored(enum err e, const struct state_result *result, void *data)
 		request_done(request, VALUE_UNDEF, result->revision);
 }
 
-static void
-upload_chunk(struct request *request)
-{
-	const struct backup_args args = get_backup_args(request);
-
-	blob_upload_start(request->replica, request->arena, request->principal,
-	    &(struct blob_range){ STATE_RESTORE_BLOB, request->body,
-	    args.offset / STATE_CHUNK_SIZE, STR("") }, on_chunk_stored, request);
-}
-
-/* Handles "restore put", whose body is the chunk at `offset`. The first chunk
- * also checks that all members support restores that keep revocations. */
+/* Handles "restore put", whose body is the chunk at `offset`. */
 static void
 run_restore_put(struct request *request)
 {
@@ -293,23 +280,16 @@ run_restore_put(struct request *request)
 
 	if (request->body.len == 0 || args.offset % STATE_CHUNK_SIZE != 0)
 		request_fail(request, ERR_INVAL, "invalid backup chunk: check offset and body");
-	else if (args.offset == 0)
-		require_member_format(request, STATE_ENTRY_NOTIFICATIONS, upload_chunk);
 	else
-		upload_chunk(request);
-}
-
-static void
-propose_restore(struct request *request)
-{
-	request_propose(request, STATE_RESTORE, value_object_with(request->arena,
-	    request->args, value_string_c("check_revoked"), value_bool(true)));
+		blob_upload_start(request->replica, request->arena, request->principal,
+		    &(struct blob_range){ STATE_RESTORE_BLOB, request->body,
+		    args.offset / STATE_CHUNK_SIZE, STR("") }, on_chunk_stored, request);
 }
 
 static void
 run_restore(struct request *request)
 {
-	require_member_format(request, STATE_ENTRY_NOTIFICATIONS, propose_restore);
+	propose_args(request, STATE_RESTORE_BACKUP);
 }
 
 const struct rpc_command backup_commands[] = {

@@ -87,7 +87,7 @@ run_bundle_rollback(struct request *request)
 {
 	bundle_note_source(request);
 	bundle_reactivate(get_handlers(request)->bundles, request,
-	    STATE_ROLLBACK, request->args);
+	    STATE_ROLLBACK_BUNDLE, request->args);
 }
 
 static void
@@ -98,15 +98,9 @@ run_bundle_delete(struct request *request)
 }
 
 static void
-propose_source(struct request *request)
-{
-	propose_args(request, STATE_PULL_BUNDLE);
-}
-
-static void
 run_source_set(struct request *request)
 {
-	check_source(request, STATE_PULL_BUNDLE, propose_source);
+	propose_source(request, STATE_SET_BUNDLE_SOURCE);
 }
 
 static void
@@ -116,9 +110,9 @@ run_source_list(struct request *request)
 }
 
 static void
-run_source_stop(struct request *request)
+run_source_delete(struct request *request)
 {
-	propose_args(request, STATE_STOP_BUNDLE);
+	propose_args(request, STATE_DELETE_BUNDLE_SOURCE);
 }
 
 const struct rpc_command bundle_commands[] = {
@@ -130,11 +124,11 @@ const struct rpc_command bundle_commands[] = {
 	    run_bundle_rollback, NULL },
 	{ "bundle delete", ROW_AUTHOR, SCOPE_REGION, ROUTE_LEADER,
 	    run_bundle_delete, NULL },
-	{ "bundle pull", ROW_AUTHOR, SCOPE_REGION, ROUTE_LEADER,
+	{ "bundle source set", ROW_AUTHOR, SCOPE_REGION, ROUTE_LEADER,
 	    run_source_set, create_args_specs },
-	{ "bundle pull stop", ROW_AUTHOR, SCOPE_REGION, ROUTE_LEADER,
-	    run_source_stop, NULL },
-	{ "bundle pull list", ROW_VIEWER, SCOPE_REGION, ROUTE_READ,
+	{ "bundle source delete", ROW_AUTHOR, SCOPE_REGION, ROUTE_LEADER,
+	    run_source_delete, NULL },
+	{ "bundle source list", ROW_VIEWER, SCOPE_REGION, ROUTE_READ,
 	    run_source_list, list_args_specs },
 	{ NULL },
 };

@@ -45,9 +45,9 @@ run_circuit_delete(struct request *request)
 }
 
 static void
-run_circuit_force(struct request *request)
+run_circuit_override(struct request *request)
 {
-	propose_args(request, STATE_FORCE_CIRCUIT);
+	propose_args(request, STATE_OVERRIDE_CIRCUIT);
 }
 
 static void
@@ -67,8 +67,8 @@ const struct rpc_command circuit_commands[] = {
 	    run_circuit_show, NULL },
 	{ "circuit delete", ROW_AUTHOR, SCOPE_KEY, ROUTE_LEADER,
 	    run_circuit_delete, NULL },
-	{ "circuit force", ROW_OPERATOR, SCOPE_KEY, ROUTE_LEADER,
-	    run_circuit_force, NULL },
+	{ "circuit override", ROW_OPERATOR, SCOPE_KEY, ROUTE_LEADER,
+	    run_circuit_override, NULL },
 	{ "circuit release", ROW_OPERATOR, SCOPE_KEY, ROUTE_LEADER,
 	    run_circuit_release, NULL },
 	{ NULL },

@@ -27,20 +27,14 @@ run_data_reject(struct request *request)
 }
 
 static void
-propose_source(struct request *request)
+run_data_source_set(struct request *request)
 {
-	propose_with_default_region(request, STATE_PULL_DATA);
-}
-
-static void
-run_data_pull(struct request *request)
-{
-	check_source(request, STATE_PULL_DATA, propose_source);
+	propose_source(request, STATE_SET_DATA_SOURCE);
 }
 
 const struct rpc_command data_commands[] = {
-	{ "data pull", ROW_AUTHOR, SCOPE_REGION, ROUTE_LEADER,
-	    run_data_pull, create_args_specs },
+	{ "data source set", ROW_AUTHOR, SCOPE_REGION, ROUTE_LEADER,
+	    run_data_source_set, create_args_specs },
 	{ "data list", ROW_VIEWER, SCOPE_REGION, ROUTE_READ,
 	    run_data_list, list_args_specs },
 	{ "data rollback", ROW_OPERATOR, SCOPE_REGION, ROUTE_LEADER, run_data_rollback, NULL },

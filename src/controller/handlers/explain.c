@@ -652,8 +652,7 @@ relay_to_leader(struct request *request)
 
 	if (cluster_is_leader(cluster) || cluster_leader(cluster) == 0 ||
 	    request->forwarding.forwarded || request->routing.stale ||
-	    value_defined(request->stale_ms) || get_explain_args(request).at != 0 ||
-	    !replica_members_support(request->replica, STATE_ENTRY_NOTIFICATIONS))
+	    value_defined(request->stale_ms) || get_explain_args(request).at != 0)
 		return false;
 	request_proxy(request, cluster_leader(cluster), request->args);
 	return true;

@@ -160,8 +160,7 @@ propose_in_known_region(struct request *request, enum state_command_kind kind)
 }
 
 void
-check_source(struct request *request, enum state_command_kind kind,
-    void (*then)(struct request *request))
+propose_source(struct request *request, enum state_command_kind kind)
 {
 	struct str url = get_create_args(request).url;
 	bool regional = state_access_role(request->access, STR("*"), STR("")) < (int)ROW_AUTHOR;
@@ -176,13 +175,13 @@ check_source(struct request *request, enum state_command_kind kind,
 	    http_url_check_allowlist(arena_strndup(request->arena, url.p, url.len),
 	    &get_handlers(request)->rt->config->pull_egress[regional], &diag) != OK) {
 		request_fail_diag(request, &diag);
-	} else if (regional) {
-		request->args = value_object_with(request->arena, request->args,
-		    value_string_c("regional"), value_bool(true));
-		require_member_format(request, STATE_ENTRY_SECURITY, then);
-	} else if (kind == STATE_PULL_BUNDLE) {
-		require_member_support(request, kind, then);
 	} else {
-		then(request);
+		if (regional)
+			request->args = value_object_with(request->arena, request->args,
+			    value_string_c("regional"), value_bool(true));
+		if (kind == STATE_SET_DATA_SOURCE)
+			propose_with_default_region(request, kind);
+		else
+			propose_args(request, kind);
 	}
 }

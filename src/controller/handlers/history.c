@@ -524,9 +524,9 @@ run_report(struct request *request)
 const struct rpc_command history_commands[] = {
 	{ "history", ROW_VIEWER, SCOPE_LIST, ROUTE_READ_OR_PEER,
 	    run_history, history_args_specs },
-	{ "history named", ROW_VIEWER, SCOPE_REGION, ROUTE_READ_OR_PEER,
+	{ "history blob", ROW_VIEWER, SCOPE_REGION, ROUTE_READ_OR_PEER,
 	    run_history_blob, history_args_specs },
-	{ "history signals", ROW_VIEWER, SCOPE_REGION, ROUTE_READ_OR_PEER,
+	{ "history metrics", ROW_VIEWER, SCOPE_REGION, ROUTE_READ_OR_PEER,
 	    run_history_blocks, history_args_specs },
 	{ "report", ROW_VIEWER, SCOPE_LIST, ROUTE_READ_OR_PEER,
 	    run_report, history_args_specs },

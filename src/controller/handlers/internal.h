@@ -103,20 +103,8 @@ void propose_in_known_region(struct request *request,
 bool check_object(struct request *request, enum state_command_kind kind);
 
 /* Checks the region and URL of a polled source, records which pull tokens it may
- * use, and calls `then` to propose the command `kind`. Otherwise fails the
- * request. */
-void check_source(struct request *request, enum state_command_kind kind,
-    void (*then)(struct request *request));
-
-/* Calls `then` if every reachable member supports commands of `kind`, and fails
- * the request otherwise. An older member would exit when it reaches such an
- * entry. */
-void require_member_support(struct request *request,
-    enum state_command_kind kind, void (*then)(struct request *request));
-
-/* Works like require_member_support(), for an argument that needs entry `format`. */
-void require_member_format(struct request *request, unsigned format,
-    void (*then)(struct request *request));
+ * use, and proposes the command `kind`. Otherwise fails the request. */
+void propose_source(struct request *request, enum state_command_kind kind);
 
 /* Calls `then` unless revoking `subject` would disconnect a member, in which case it
  * fails the request. The certificates of unreachable members are unknown. */
@@ -128,7 +116,7 @@ void revocation_start(struct handlers *handlers);
 
 /* Commits the intent to revoke a member once it is removed, and then calls `done` with
  * the request, or fails the request. Returns false, and does neither, if the cluster
- * cannot revoke certificates. */
+ * has no certificates. */
 bool revocation_prepare_removal(struct request *request, uint64_t id, struct str note,
     replica_done_fn *done);
 

@@ -30,9 +30,9 @@ audit_change(struct handlers *handlers, struct str user, const char *event,
 {
 	struct arena *arena = arena_new();
 	struct state_command command = {
-		.kind = STATE_AUDIT,
+		.kind = STATE_RECORD_EVENT,
 		.principal = user,
-		.args = wire_object(arena, ARGS_FIELDS(audit,
+		.args = wire_object(arena, ARGS_FIELDS(record_event,
 		    .event = value_string_c(event),
 		    .key = id == 0 ? VALUE_UNDEF : value_string_c(
 			arena_printf(arena, "member/%" PRIu64, id)),
@@ -263,7 +263,7 @@ const struct rpc_command membership_commands[] = {
 	    run_cluster_add, member_args_specs },
 	{ "cluster remove", ROW_ADMIN, SCOPE_ALL_REGIONS, ROUTE_LEADER,
 	    run_cluster_remove, member_args_specs },
-	{ "cluster transfer", ROW_ADMIN, SCOPE_ALL_REGIONS, ROUTE_LEADER,
+	{ "cluster transfer-leader", ROW_ADMIN, SCOPE_ALL_REGIONS, ROUTE_LEADER,
 	    run_cluster_transfer, member_args_specs },
 	{ "cluster recover", ROW_ADMIN, SCOPE_ALL_REGIONS, ROUTE_LOCAL,
 	    run_cluster_recover, NULL },

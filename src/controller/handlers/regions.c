@@ -40,7 +40,7 @@ run_region_list(struct request *request)
 }
 
 static void
-set_region(struct request *request)
+run_region_set(struct request *request)
 {
 	struct args_set_region args;
 	struct diag diag = { 0 };
@@ -52,12 +52,6 @@ set_region(struct request *request)
 		request_fail_diag(request, &diag);
 	else
 		propose_args(request, STATE_SET_REGION);
-}
-
-static void
-run_region_set(struct request *request)
-{
-	require_member_support(request, STATE_SET_REGION, set_region);
 }
 
 static void

@@ -18,8 +18,8 @@ propose_revocation(struct request *request)
 {
 	const struct revoke_args args = get_revoke_args(request);
 
-	request_propose(request, STATE_PUT_REVOCATION, wire_object(request->arena,
-	    ARGS_FIELDS(put_revocation, .key = wire_text(args.subject),
+	request_propose(request, STATE_REVOKE_CERTIFICATE, wire_object(request->arena,
+	    ARGS_FIELDS(revoke_certificate, .key = wire_text(args.subject),
 		.before = value_int(args.before), .text = wire_text(args.text),
 		.note = wire_text(args.note))));
 }
@@ -32,9 +32,6 @@ run_pki_revoke(struct request *request)
 
 	if (request_require(args.subject, "subject", &diag) != OK)
 		request_fail_diag(request, &diag);
-	else if (!replica_members_support(request->replica, STATE_ENTRY_SECURITY))
-		request_fail(request, ERR_REFUSED, "a member runs an older version "
-		    "that cannot revoke certificates: upgrade it first");
 	else if (args.force)
 		propose_revocation(request);
 	else
@@ -42,19 +39,13 @@ run_pki_revoke(struct request *request)
 }
 
 static void
-propose_forget(struct request *request)
+run_pki_forget(struct request *request)
 {
 	const struct revoke_args args = get_revoke_args(request);
 
 	request_propose(request, STATE_DELETE_REVOCATION, wire_object(request->arena,
 	    ARGS_FIELDS(delete_revocation, .key = wire_text(args.subject),
 		.note = wire_text(args.note))));
-}
-
-static void
-run_pki_forget(struct request *request)
-{
-	require_member_support(request, STATE_DELETE_REVOCATION, propose_forget);
 }
 
 static void
@@ -77,21 +68,14 @@ enum {
 	INTENT_POLL_MS = 1000,
 };
 
-static bool
-can_revoke(const struct handlers *handlers)
-{
-	return handlers->rt->pki != NULL &&
-	    replica_members_support(handlers->replica, STATE_ENTRY_SECURITY);
-}
-
 bool
 revocation_prepare_removal(struct request *request, uint64_t id, struct str note,
     replica_done_fn *done)
 {
-	const struct state_command command = { .kind = STATE_PUT_REVOCATION,
+	const struct state_command command = { .kind = STATE_REVOKE_CERTIFICATE,
 		.principal = request->principal,
 		.rbac_enforced = request->rbac_enforced,
-		.args = wire_object(request->arena, ARGS_FIELDS(put_revocation,
+		.args = wire_object(request->arena, ARGS_FIELDS(revoke_certificate,
 		    .key = value_string_c(arena_printf(request->arena,
 			MEMBER "%" PRIu64, id)),
 		    .before = value_int(INTENT_BEFORE_NS),
@@ -99,7 +83,7 @@ revocation_prepare_removal(struct request *request, uint64_t id, struct str note
 	struct cluster_status status;
 	struct diag diag = { 0 };
 
-	if (!can_revoke(get_handlers(request)))
+	if (get_handlers(request)->rt->pki == NULL)
 		return false;
 	cluster_status(replica_cluster(request->replica), &status);
 	if (membership_check_remove(&status, id, &diag) != OK ||
@@ -124,10 +108,10 @@ on_member_revoked(enum err e, const struct state_result *result, void *data)
 static void
 revoke_member(struct handlers *handlers, struct arena *arena, uint64_t id)
 {
-	const struct state_command command = { .kind = STATE_PUT_REVOCATION,
+	const struct state_command command = { .kind = STATE_REVOKE_CERTIFICATE,
 		.principal = str_from_c(arena_printf(arena, MEMBER "%" PRIu64,
 		    handlers->rt->config->id)),
-		.args = wire_object(arena, ARGS_FIELDS(put_revocation,
+		.args = wire_object(arena, ARGS_FIELDS(revoke_certificate,
 		    .key = value_string_c(arena_printf(arena, MEMBER "%" PRIu64, id)),
 		    .before = value_int(clock_wall_ns()),
 		    .note = value_string_c("removed from the cluster"))) };
@@ -144,14 +128,11 @@ revoke_member(struct handlers *handlers, struct arena *arena, uint64_t id)
 void
 revoke_removed_member(struct request *removal, uint64_t id)
 {
-	if (can_revoke(get_handlers(removal))) {
-		request_add_note(removal, "its certificates are revoked; an issuer.pem "
-		    "that it held stays valid until you run regent auth cert revoke on it");
-		revoke_member(get_handlers(removal), removal->arena, id);
-	} else if (get_handlers(removal)->rt->pki != NULL) {
-		request_add_note(removal, "its certificates stay valid: upgrade all "
-		    "members, then run regent auth cert revoke --identity member/%" PRIu64, id);
-	}
+	if (get_handlers(removal)->rt->pki == NULL)
+		return;
+	request_add_note(removal, "its certificates are revoked; an issuer.pem "
+	    "that it held stays valid until you run regent auth cert revoke on it");
+	revoke_member(get_handlers(removal), removal->arena, id);
 }
 
 /* Returns true if `subject` names a member ID that is not in the cluster. */

@@ -1,42 +1,16 @@
 /* Admin commands for RBAC role bindings and the audit log. */
 #include "controller/handlers/internal.h"
-#include "storage/state/args.h"
-
-static void
-propose_grant(struct request *request)
-{
-	propose_in_known_region(request, STATE_GRANT);
-}
-
-static void
-propose_revoke(struct request *request)
-{
-	propose_args(request, STATE_REVOKE);
-}
-
-/* Older members cannot apply a binding that has a namespace or an OIDC name. */
-static void
-change_role(struct request *request, void (*propose)(struct request *request))
-{
-	struct args_common args;
-
-	args_common_read(request->args, &args);
-	if (args.namespace.p != NULL || state_principal_is_oidc(args.principal))
-		require_member_format(request, STATE_ENTRY_SECURITY, propose);
-	else
-		propose(request);
-}
 
 static void
 run_role_grant(struct request *request)
 {
-	change_role(request, propose_grant);
+	propose_in_known_region(request, STATE_GRANT_ROLE);
 }
 
 static void
 run_role_revoke(struct request *request)
 {
-	change_role(request, propose_revoke);
+	propose_args(request, STATE_REVOKE_ROLE);
 }
 
 static void

@@ -10,7 +10,7 @@
 RPC_ARGS(rollout_args, ROLLOUT_ARGS)
 
 static void
-start_rollout(struct request *request)
+run_rollout_start(struct request *request)
 {
 	struct str region = request->routing.region;
 	struct state_view *view = request_view(request);
@@ -27,12 +27,6 @@ start_rollout(struct request *request)
 		    "region " STR_FMT " has no target or circuit to compare "
 		    "versions on: use `regent bundle activate` instead",
 		    STR_ARG(region));
-}
-
-static void
-run_rollout_start(struct request *request)
-{
-	require_member_support(request, STATE_START_ROLLOUT, start_rollout);
 }
 
 static void
@@ -73,73 +67,54 @@ run_rollout_list(struct request *request)
 	request_done(request, value_array(rows, n), 0);
 }
 
-static void
-set_phase(struct request *request, enum row_phase to, bool next)
+/* Builds the arguments of any command that acts on the current rollout. */
+static struct value
+action_args(struct request *request, bool next)
 {
 	const struct rollout_args args = get_rollout_args(request);
-	struct value turn = wire_object(request->arena, ARGS_FIELDS(turn_rollout,
-	    .region = wire_text(request->routing.region), .version = args.version,
-	    .to = row_enum_value(ROW_ENUM_phase, (int)to), .next = value_bool(next),
-	    .if_revision = args.if_revision, .note = wire_text(args.note)));
 
-	if (to != ROW_WAITING)
-		bundle_reactivate(get_handlers(request)->bundles, request,
-		    STATE_TURN_ROLLOUT, turn);
-	else
-		request_propose(request, STATE_TURN_ROLLOUT, turn);
+	return wire_object(request->arena, ARGS_FIELDS(resume_rollout,
+	    .region = wire_text(request->routing.region), .version = args.version,
+	    .next = next ? value_bool(true) : VALUE_UNDEF,
+	    .if_revision = args.if_revision, .note = wire_text(args.note)));
+}
+
+/* Proposes an action that may put a stored version in control. */
+static void
+reactivate(struct request *request, enum state_command_kind kind, bool next)
+{
+	bundle_reactivate(get_handlers(request)->bundles, request, kind,
+	    action_args(request, next));
 }
 
 static void
 run_rollout_pause(struct request *request)
 {
-	set_phase(request, ROW_WAITING, false);
+	request_propose(request, STATE_PAUSE_ROLLOUT, action_args(request, false));
 }
 
 static void
 run_rollout_resume(struct request *request)
 {
-	set_phase(request, ROW_IN_PROGRESS, get_rollout_args(request).next);
+	reactivate(request, STATE_RESUME_ROLLOUT, get_rollout_args(request).next);
 }
 
 static void
 run_rollout_abort(struct request *request)
 {
-	set_phase(request, ROW_STOPPED, false);
-}
-
-static void
-overrule(struct request *request, enum state_command_kind kind)
-{
-	const struct rollout_args args = get_rollout_args(request);
-
-	bundle_reactivate(get_handlers(request)->bundles, request, kind,
-	    wire_object(request->arena, ARGS_FIELDS(approve_rollout,
-		.region = wire_text(request->routing.region), .version = args.version,
-		.if_revision = args.if_revision, .note = wire_text(args.note))));
-}
-
-static void
-approve(struct request *request)
-{
-	overrule(request, STATE_APPROVE_ROLLOUT);
+	reactivate(request, STATE_ABORT_ROLLOUT, false);
 }
 
 static void
 run_rollout_approve(struct request *request)
 {
-	require_member_support(request, STATE_APPROVE_ROLLOUT, approve);
-}
-
-static void
-promote(struct request *request)
-{
-	overrule(request, STATE_PROMOTE_ROLLOUT);
+	reactivate(request, STATE_APPROVE_ROLLOUT, false);
 }
 
 static void
 run_rollout_promote(struct request *request)
 {
-	require_member_support(request, STATE_PROMOTE_ROLLOUT, promote);
+	reactivate(request, STATE_PROMOTE_ROLLOUT, false);
 }
 
 const struct rpc_command rollout_commands[] = {

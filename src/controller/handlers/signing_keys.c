@@ -4,13 +4,13 @@
 static void
 run_key_put(struct request *request)
 {
-	propose_in_known_region(request, STATE_PUT_KEY);
+	propose_in_known_region(request, STATE_ADD_SIGNING_KEY);
 }
 
 static void
 run_key_delete(struct request *request)
 {
-	propose_with_default_region(request, STATE_DELETE_KEY);
+	propose_with_default_region(request, STATE_DELETE_SIGNING_KEY);
 }
 
 static void
@@ -20,11 +20,11 @@ run_key_list(struct request *request)
 }
 
 const struct rpc_command signing_key_commands[] = {
-	{ "key put", ROW_ADMIN, SCOPE_REGION, ROUTE_LEADER,
+	{ "signing-key add", ROW_ADMIN, SCOPE_REGION, ROUTE_LEADER,
 	    run_key_put, create_args_specs },
-	{ "key delete", ROW_ADMIN, SCOPE_REGION, ROUTE_LEADER,
+	{ "signing-key delete", ROW_ADMIN, SCOPE_REGION, ROUTE_LEADER,
 	    run_key_delete, NULL },
-	{ "key list", ROW_VIEWER, SCOPE_REGION, ROUTE_READ,
+	{ "signing-key list", ROW_VIEWER, SCOPE_REGION, ROUTE_READ,
 	    run_key_list, list_args_specs },
 	{ NULL },
 };

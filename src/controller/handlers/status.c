@@ -1,5 +1,5 @@
 /* Admin commands for the status of this member and of the cluster. The cluster
- * status and the version check for rolling upgrades query all members in
+ * status and the check before a revocation query all members in
  * parallel (scatter-gather). */
 #include "controller/bundles/poller.h"
 #include "controller/handlers/internal.h"
@@ -25,11 +25,6 @@ role_value(enum cluster_role role)
 	return value_string_c(names[role]);
 }
 
-/* Key of the hash in a report to another member. Versions before
- * STATE_ENTRY_STATE_HASH report a different hash as "hash". With separate keys,
- * the cluster status of neither version compares the two kinds. */
-#define REPORT_HASH_KEY "state_hash"
-
 static struct value
 history_status(const struct history_writer *writer, struct arena *arena)
 {
@@ -41,10 +36,9 @@ history_status(const struct history_writer *writer, struct arena *arena)
 	    { "bytes", wire_u64(arena, extent.bytes) }, { NULL, VALUE_UNDEF } });
 }
 
-/* Returns this member's own status, with the state hash under `hash_key`. Totals
- * over all regions need a global role. */
+/* Returns this member's own status. Totals over all regions need a global role. */
 static struct value
-member_status(struct request *request, const char *hash_key)
+member_status(struct request *request)
 {
 	struct arena *arena = request->arena;
 	bool global = state_access_can_read(request->access, STR("*"));
@@ -69,14 +63,14 @@ member_status(struct request *request, const char *hash_key)
 		{ "applied", wire_u64(arena, state.index) },
 		{ "revision", wire_u64(arena, state.revision) },
 		{ "timeline", wire_u64(arena, state.timeline) },
-		{ hash_key, value_string_c(arena_strdup(arena, state.hash)) },
+		{ "hash", value_string_c(arena_strdup(arena, state.hash)) },
 		{ "bytes", global ? wire_u64(arena, state.bytes) : VALUE_UNDEF },
 		{ "signals", !global ? VALUE_UNDEF :
 		    windows_status(get_handlers(request)->windows, arena) },
 		{ "history", !global ? VALUE_UNDEF :
 		    history_status(replica_history(request->replica), arena) },
 		{ "version", value_string_c(REGENT_VERSION) },
-		{ "format", value_int(STATE_ENTRY_FORMAT) },
+		{ "format", value_int(state_entry_format()) },
 		{ "certificate_until",
 		    credentials_expiry(get_handlers(request)->rt, arena) },
 		{ "uptime_s",
@@ -91,7 +85,7 @@ static struct value
 own_report(struct request *request)
 {
 	const struct pki *pki = get_handlers(request)->rt->pki;
-	struct value status = member_status(request, REPORT_HASH_KEY);
+	struct value status = member_status(request);
 
 	status = value_object_with(request->arena, status, value_string_c("node"),
 	    host_status_read(get_handlers(request)->rt->config->data_dir, pki, request->arena));
@@ -185,7 +179,7 @@ run_status(struct request *request)
 	struct diag diag = { 0 };
 	enum err e;
 
-	status = member_status(request, "hash");
+	status = member_status(request);
 	conflicts = visible_conflicts(request);
 	if (conflicts.len != 0)
 		status = value_object_with(request->arena, status,
@@ -233,10 +227,9 @@ run_status(struct request *request)
 	FIELD(term, ANY, OPTIONAL, "Raft term") \
 	FIELD(applied, ANY, OPTIONAL, "index of the last applied entry") \
 	FIELD(revision, ANY, OPTIONAL, "revision of the state") \
-	FIELD(state_hash, ANY, OPTIONAL, "hash of the state") \
+	FIELD(hash, ANY, OPTIONAL, "hash of the state") \
 	FIELD(subjects, LIST, OPTIONAL, "deny list subjects of its certificate chain") \
 	FIELD(node, MAP, OPTIONAL, "its NODE_STATUS") \
-	FIELD(format, U64, OPTIONAL, "newest supported entry format") \
 	FIELD(certificate_until, ANY, OPTIONAL, "certificate expiry; absent " \
 	    "without one")
 WIRE_STRUCT(member_report, MEMBER_REPORT)
@@ -247,9 +240,8 @@ struct survey {
 	struct value reports[CLUSTER_MEMBERS_MAX]; /* undefined if the member did not respond */
 	size_t waiting;
 	void (*end)(struct survey *survey);
-	struct str subject; /* used by require_unused_by_members() */
-	/* Used by require_member_support(). */
-	unsigned format;
+	/* Used by require_unused_by_members(). */
+	struct str subject;
 	void (*then)(struct request *request);
 };
 
@@ -290,7 +282,7 @@ respond_cluster_status(struct survey *survey)
 		    { "applied", responded ? report.applied :
 			wire_u64(arena, m->applied_index) },
 		    { "revision", report.revision },
-		    { "hash", report.state_hash },
+		    { "hash", report.hash },
 		    { "certificate_until", report.certificate_until },
 		    { "node", report.node },
 		    { "contact_ms", value_int(m->contact_ms) },
@@ -384,42 +376,6 @@ static void
 run_cluster_status(struct request *request)
 {
 	survey_members(request, &(struct survey){ .end = respond_cluster_status });
-}
-
-/* Unreachable members are ignored. An outdated one exits with its own error
- * when it returns. */
-static void
-check_member_formats(struct survey *survey)
-{
-	for (size_t i = 1; i < survey->cluster.n_members; i++) {
-		struct member_report report;
-
-		member_report_read(survey->reports[i], &report);
-		if (!value_defined(survey->reports[i]) ||
-		    report.format >= survey->format)
-			continue;
-		request_fail(survey->request, ERR_REFUSED, "member %llu runs "
-		    "an older version that does not support this command: "
-		    "upgrade it first",
-		    (unsigned long long)survey->cluster.members[i].id);
-		return;
-	}
-	survey->then(survey->request);
-}
-
-void
-require_member_support(struct request *request, enum state_command_kind kind,
-    void (*then)(struct request *request))
-{
-	require_member_format(request, state_command_min_format(kind), then);
-}
-
-void
-require_member_format(struct request *request, unsigned format,
-    void (*then)(struct request *request))
-{
-	survey_members(request, &(struct survey){ .end = check_member_formats,
-	    .format = format, .then = then });
 }
 
 static void

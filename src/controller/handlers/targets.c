@@ -103,17 +103,11 @@ run_target_delete(struct request *request)
 static void
 run_target_override(struct request *request)
 {
-	struct args_pin_target args;
-
-	args_pin_target_read(request->args, &args);
-	if (args.replicas == 0 && replica_members_support(request->replica, STATE_ENTRY_KUBERNETES))
-		request->args = value_object_with(request->arena, request->args,
-		    value_string_c("allow_zero"), value_bool(true));
-	propose_args(request, STATE_PIN_TARGET);
+	propose_args(request, STATE_OVERRIDE_TARGET);
 }
 
 static void
-run_target_resume(struct request *request)
+run_target_release(struct request *request)
 {
 	propose_args(request, STATE_RELEASE_TARGET);
 }
@@ -131,11 +125,9 @@ const struct rpc_command target_commands[] = {
 	    run_target_find, NULL },
 	{ "target delete", ROW_AUTHOR, SCOPE_KEY, ROUTE_LEADER,
 	    run_target_delete, NULL },
-	{ "target pause", ROW_OPERATOR, SCOPE_KEY, ROUTE_LEADER,
+	{ "target override", ROW_OPERATOR, SCOPE_KEY, ROUTE_LEADER,
 	    run_target_override, NULL },
-	{ "target set", ROW_OPERATOR, SCOPE_KEY, ROUTE_LEADER,
-	    run_target_override, NULL },
-	{ "target resume", ROW_OPERATOR, SCOPE_KEY, ROUTE_LEADER,
-	    run_target_resume, NULL },
+	{ "target release", ROW_OPERATOR, SCOPE_KEY, ROUTE_LEADER,
+	    run_target_release, NULL },
 	{ NULL },
 };

@@ -1,5 +1,4 @@
-/* Polls the other members with the command "member health". A member of an older version
- * responds with an error, and so has no report. */
+/* Polls the other members with the command "member health". */
 #include "controller/health/member_reports.h"
 
 #include "controller/health/handover.h"

@@ -95,8 +95,8 @@ run_add(struct request *request)
 	    &diag) != OK)
 		request_fail(request, ERR_REFUSED, "%s", diag.text);
 	else
-		request_propose(request, STATE_PUT_RECEIVER, wire_object(arena,
-		    ARGS_FIELDS(put_receiver, .region = value_string(request_region(request)),
+		request_propose(request, STATE_ADD_RECEIVER, wire_object(arena,
+		    ARGS_FIELDS(add_receiver, .region = value_string(request_region(request)),
 		    .name = wire_text(args.name), .on = args.on, .note = wire_text(args.note),
 		    .webhook = value_string_c(with_path(url, message_formats[format].path, arena)),
 		    .format = value_string_c(message_formats[format].name),

@@ -89,7 +89,7 @@ store_changes(struct receiver *receiver)
 {
 	struct arena *arena = arena_new();
 	struct value incidents = outbox_take_changes(&receiver->outbox, arena);
-	struct state_command command = { .kind = STATE_NOTE_RECEIVER };
+	struct state_command command = { .kind = STATE_RECORD_DELIVERY };
 	bool changed = incidents.len != 0 || receiver->delivery_changed;
 	struct diag diag = { 0 };
 	struct value delivery;
@@ -103,7 +103,7 @@ store_changes(struct receiver *receiver)
 	    { "failing", value_bool(receiver->n_failures > FAILURES_TOLERATED) },
 	    { "overflow", value_bool(receiver->outbox.overflow) },
 	    { NULL, VALUE_UNDEF } });
-	command.args = wire_object(arena, ARGS_FIELDS(note_receiver,
+	command.args = wire_object(arena, ARGS_FIELDS(record_delivery,
 	    .region = value_string(receiver->row.region), .name = value_string(receiver->row.name),
 	    .created = wire_u64(arena, receiver->row.created), .delivery = delivery,
 	    .incidents = incidents));

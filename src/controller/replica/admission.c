@@ -1,54 +1,42 @@
-/* Admission control for proposals, which keeps regions from affecting each other. */
+/* Admission control for proposals, which keeps regions from affecting each other, and
+ * older members from receiving entries that they cannot apply. */
 #include "controller/replica/admission.h"
 
-#include "storage/state/args.h"
-
-/* Only an ID that two regions use needs the newer entry format, so other clusters can
- * still be downgraded. */
+/* A member exits when it reaches an entry of a newer format. That of a member that has not
+ * been in contact is unknown, and must not block the others. */
 static enum err
-mark_shared_id(const struct replica *replica, const struct region_quota *quota,
-    struct state_view *view, struct state_command *command, struct arena *arena,
-    struct diag *diag)
+check_member_formats(const struct replica *replica, unsigned format, struct diag *diag)
 {
-	struct args_common args;
+	struct cluster_status status;
 
-	args_common_read(command->args, &args);
-	if (!state_agent_id_is_shared(view, args.region, args.agent, arena) &&
-	    !region_quota_id_is_reserved(quota, args.region, args.agent) &&
-	    !value_defined(args.shared_id))
-		return OK;
-	if (!replica_members_support(replica, STATE_ENTRY_SECURITY))
-		return err_set(diag, ERR_REFUSED, "another region uses the agent ID "
-		    STR_FMT ": choose another ID, or upgrade all controllers",
-		    STR_ARG(args.agent));
-	command->args = value_object_with(arena, command->args,
-	    value_string_c("shared_id"), value_bool(true));
+	cluster_status(replica_cluster(replica), &status);
+	for (size_t i = 1; i < status.n_members; i++)
+		if (status.members[i].has_status && status.members[i].format < format)
+			return err_set(diag, ERR_REFUSED, "member %llu runs an older version that "
+			    "does not support this command: upgrade it first",
+			    (unsigned long long)status.members[i].id);
 	return OK;
 }
 
 enum err
 proposal_admit(const struct replica *replica, struct region_quota *quota,
-    struct state_command *command, struct arena *arena,
+    const struct state_command *command, struct arena *arena,
     struct quota_reservation *reservation, struct diag *diag)
 {
 	uint64_t capacity = replica_quota(replica);
+	unsigned format = state_command_format(command);
 	struct state_view *view;
 	enum err e;
 
-	/* Decisions have no quota, and a follower's proposal fails anyway. */
-	if (command->kind == STATE_DECIDE || !cluster_is_leader(replica_cluster(replica)))
-		return OK;
-	if (state_command_format(command) >= STATE_ENTRY_KUBERNETES &&
-	    !replica_members_support(replica, state_command_format(command)))
-		return err_set(diag, ERR_REFUSED, "a member runs an older version that does "
-		    "not support this request: upgrade all controllers first");
+	if (!cluster_is_leader(replica_cluster(replica)))
+		return OK; /* The proposal fails anyway. */
+	e = format == 1 ? OK : check_member_formats(replica, format, diag);
+	if (e != OK || command->kind == STATE_DECIDE) /* Decisions have no quota. */
+		return e;
 	e = replica_open_view(replica, &view, diag);
 	if (e != OK)
 		return e;
 	e = region_quota_check(quota, view, command, capacity, arena, reservation, diag);
-	if (e == OK &&
-	    (command->kind == STATE_REGISTER_AGENT || command->kind == STATE_PUT_TOKEN))
-		e = mark_shared_id(replica, quota, view, command, arena, diag);
 	state_view_close(view);
 	return e;
 }

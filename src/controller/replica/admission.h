@@ -5,10 +5,10 @@
 #include "controller/replica/replica.h"
 #include "storage/state/region_quota.h"
 
-/* Checks `command`, and may replace its arguments with ones in `arena`. Returns
+/* Checks `command`, using `arena` as scratch space. Returns
  * ERR_REFUSED if an older member could not apply it, or the errors of
  * region_quota_check(). The caller releases `reservation`, also after an error.
  * Call it on the event loop. */
 MUST_CHECK enum err proposal_admit(const struct replica *replica, struct region_quota *quota,
-    struct state_command *command, struct arena *arena,
+    const struct state_command *command, struct arena *arena,
     struct quota_reservation *reservation, struct diag *diag);

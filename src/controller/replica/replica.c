@@ -478,8 +478,8 @@ static void
 propose_recovery(struct replica *replica)
 {
 	struct arena *arena = arena_new();
-	const struct state_command command = { .kind = STATE_RECOVER,
-		.args = wire_object(arena, ARGS_FIELDS(recover,
+	const struct state_command command = { .kind = STATE_RECOVER_CLUSTER,
+		.args = wire_object(arena, ARGS_FIELDS(recover_cluster,
 		    .member = wire_u64(arena, replica->rt->config->id))) };
 	struct diag diag = { 0 };
 
@@ -696,8 +696,7 @@ replica_open(const struct runtime *rt, replica_opened_fn *before_raft, void *dat
 		.election_timeout_ms = (unsigned)config->election_ms,
 		.heartbeat_ms = (unsigned)MAX(config->election_ms / 10, 20),
 		.snapshot_entries = (unsigned)config->snapshot_entries,
-		.format = STATE_ENTRY_FORMAT,
-		.digest_format = STATE_ENTRY_STATE_HASH,
+		.format = state_entry_format(),
 	};
 	enum err e = OK;
 
@@ -749,8 +748,7 @@ with_audit_time(struct replica *replica, struct state_command command)
 {
 	uint64_t now_ms = (uint64_t)(clock_mono_ns() / NS_PER_MS);
 
-	if (!state_command_is_audited(command.kind) ||
-	    !replica_members_support(replica, STATE_ENTRY_SECURITY))
+	if (!state_command_is_audited(command.kind))
 		return command;
 	command.audit_retention_s = replica->rt->config->audit_retention_s;
 	if (replica->audit_ms != 0 &&
@@ -798,19 +796,6 @@ out:
 	}
 	buf_fini(&bytes);
 	return e;
-}
-
-bool
-replica_members_support(const struct replica *replica, unsigned format)
-{
-	struct cluster_status status;
-	bool all = true;
-
-	cluster_status(replica->cluster, &status);
-	for (size_t i = 1; i < status.n_members; i++)
-		all &= !status.members[i].has_status ||
-		    status.members[i].format >= format;
-	return all;
 }
 
 /* Waiting and accessors */

@@ -120,10 +120,6 @@ struct cluster *replica_cluster(const struct replica *replica);
  * Thread-safe. */
 struct history_writer *replica_history(const struct replica *replica);
 
-/* Returns true if every member that has been in contact can apply entries of
- * `format`. A member exits when it reaches an entry that it cannot apply. */
-bool replica_members_support(const struct replica *replica, unsigned format);
-
 /* Returns true if this member is the leader or had contact with the leader
  * within three election timeouts. */
 bool replica_is_healthy(const struct replica *replica);

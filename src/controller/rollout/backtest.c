@@ -401,8 +401,7 @@ propose(struct backtester *backtester)
 		.reason = arena_printf(job->arena, STR_FMT, STR_ARG(job->result.reason)),
 		.comparison = pipeline_comparison_value(job->arena, &job->result.comparison) };
 	struct state_command commands[ROLLOUT_COMMANDS_MAX];
-	size_t n = rollout_build_commands(job->region, &job->rollout, &judgment,
-	    replica_members_support(backtester->replica, STATE_ENTRY_ROLLOUT_VERDICTS), job->arena,
+	size_t n = rollout_build_commands(job->region, &job->rollout, &judgment, job->arena,
 	    commands);
 
 	for (size_t i = 0; i < n; i++) {

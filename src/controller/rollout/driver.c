@@ -162,7 +162,7 @@ fit_comparison(struct arena *arena, const struct rollout_judgment *judgment)
 
 size_t
 rollout_build_commands(struct str region, const struct row_rollout *row,
-    const struct rollout_judgment *judgment, bool with_verdicts, struct arena *arena,
+    const struct rollout_judgment *judgment, struct arena *arena,
     struct state_command ret[ROLLOUT_COMMANDS_MAX])
 {
 	struct value region_value = value_copy(arena, value_string(region));
@@ -171,11 +171,11 @@ rollout_build_commands(struct str region, const struct row_rollout *row,
 	struct value verdict = row_enum_value(ROW_ENUM_verdict, (int)judgment->verdict);
 	enum row_phase phase = next_phase(row, judgment->verdict);
 
-	ret[0] = (struct state_command){ .kind = STATE_NOTE_ROLLOUT,
-		.args = wire_object(arena, ARGS_FIELDS(note_rollout, .region = region_value,
+	ret[0] = (struct state_command){ .kind = STATE_RECORD_COMPARISON,
+		.args = wire_object(arena, ARGS_FIELDS(record_comparison, .region = region_value,
 		    .activation = activation, .step = step,
 		    .comparison = fit_comparison(arena, judgment),
-		    .canary = with_verdicts ? judgment->canary : VALUE_UNDEF)) };
+		    .canary = judgment->canary)) };
 	if (!changes_phase(row, judgment->verdict))
 		return 1;
 	if (phase != ROW_IN_PROGRESS && judgment->reason != NULL)
@@ -183,12 +183,11 @@ rollout_build_commands(struct str region, const struct row_rollout *row,
 		    " verdict=" STR_FMT " reason=%s", STR_ARG(region),
 		    (unsigned long long)row->version, STR_ARG(value_str(step)),
 		    STR_ARG(value_str(verdict)), judgment->reason);
-	ret[1] = (struct state_command){ .kind = STATE_TURN_ROLLOUT,
-		.args = wire_object(arena, ARGS_FIELDS(turn_rollout, .region = region_value,
+	ret[1] = (struct state_command){ .kind = STATE_RECORD_VERDICT,
+		.args = wire_object(arena, ARGS_FIELDS(record_verdict, .region = region_value,
 		    .activation = activation, .step = step,
 		    .to = row_enum_value(ROW_ENUM_phase, (int)phase),
-		    .next = value_bool(phase == ROW_IN_PROGRESS),
-		    .verdict = with_verdicts ? verdict : VALUE_UNDEF,
+		    .verdict = verdict,
 		    .text = reason_value(arena, judgment->reason))) };
 	return 2;
 }
@@ -228,7 +227,7 @@ check_signatures(const struct row_active *active, struct state_view *view, struc
 
 size_t
 rollout_evaluate(struct rollout *rollout, struct state_view *view,
-    const struct pipeline_tick *tick, bool with_verdicts, struct arena *arena,
+    const struct pipeline_tick *tick, struct arena *arena,
     struct state_command ret[ROLLOUT_COMMANDS_MAX])
 {
 	struct rollout_judgment judgment;
@@ -238,5 +237,5 @@ rollout_evaluate(struct rollout *rollout, struct state_view *view,
 	rollout_analysis_judge(rollout->analysis, tick, arena, &judgment);
 	check_signatures(&rollout->active, view, arena, &judgment);
 	return rollout_build_commands(rollout->active.region, &rollout->active.rollout, &judgment,
-	    with_verdicts, arena, ret);
+	    arena, ret);
 }

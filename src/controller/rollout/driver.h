@@ -32,10 +32,9 @@ void rollout_begin(struct rollout *rollout, enum row_object kind,
     struct value row, struct str key, struct pipeline_tick *tick);
 
 /* Builds the commands that store a judgment and act on its verdict. Returns their number;
- * their arguments are in `arena`. `with_verdicts` requires that all members support
- * STATE_ENTRY_ROLLOUT_VERDICTS. */
+ * their arguments are in `arena`. */
 size_t rollout_build_commands(struct str region, const struct row_rollout *row,
-    const struct rollout_judgment *judgment, bool with_verdicts, struct arena *arena,
+    const struct rollout_judgment *judgment, struct arena *arena,
     struct state_command ret[ROLLOUT_COMMANDS_MAX]);
 
 /* Returns why the stored bundle's signature is no longer valid, in `arena`, or NULL. */
@@ -44,5 +43,5 @@ const char *rollout_check_signature(struct state_view *view, struct str region,
 
 /* Judges the step after a scaling tick. Returns commands as rollout_build_commands() does. */
 size_t rollout_evaluate(struct rollout *rollout, struct state_view *view,
-    const struct pipeline_tick *tick, bool with_verdicts, struct arena *arena,
+    const struct pipeline_tick *tick, struct arena *arena,
     struct state_command ret[ROLLOUT_COMMANDS_MAX]);

@@ -386,10 +386,10 @@ static void
 audit_denial(struct request *request, const char *text)
 {
 	struct state_command command = {
-		.kind = STATE_AUDIT,
+		.kind = STATE_RECORD_EVENT,
 		.principal = request->principal,
 		.rbac_enforced = request->rbac_enforced,
-		.args = wire_object(request->arena, ARGS_FIELDS(audit,
+		.args = wire_object(request->arena, ARGS_FIELDS(record_event,
 		    .event = value_string_c("refused"),
 		    .key = bounded_text(request->arena, request->routing.key, STATE_KEY_TEXT_MAX),
 		    .text = bounded_text(request->arena, str_from_c(text), STATE_NOTE_MAX))),

@@ -236,7 +236,7 @@ load_agent_access(struct request *request, struct str agent,
     const struct row_manager *manager, struct diag *diag)
 {
 	static const char *const commands[] = { "target put", "target delete", "circuit put",
-		"circuit delete", "bundle push", "bundle pull", "bundle pull stop",
+		"circuit delete", "bundle push", "bundle source set", "bundle source delete",
 		"resource status" };
 	struct state_access *access = arena_zalloc(request->access_arena, sizeof(*access));
 	bool allowed = false;
@@ -401,8 +401,7 @@ rbac_authorize_spec(struct request *request, enum state_table table,
 		return e;
 	e = state_get(view, table, request->routing.key, request->arena, &stored, diag);
 	/* An existing object may be deleted before this request is applied. */
-	if (e == ERR_NOTFOUND ||
-	    (e == OK && replica_members_support(request->replica, STATE_ENTRY_KUBERNETES)))
+	if (e == OK || e == ERR_NOTFOUND)
 		e = protect_short_names(request, diag);
 	state_view_close(view);
 	return e == OK && table == STATE_TABLE_TARGET ?

@@ -82,8 +82,7 @@ backtest_judge(const struct backtest *c, const struct row_rollout *rollout,
 {
 	struct row_rollout judged = *rollout;
 
-	judged.comparison = (struct row_rollout_comparison){ .seconds = c->seconds,
-		.first = rollout->comparison.first };
+	judged.comparison = (struct row_rollout_comparison){ .seconds = c->seconds };
 	ret->verdict = ROW_VERDICT_FAILED;
 	ret->reason = find_failure(c, &judged, arena);
 	ret->comparison = judged.comparison;

@@ -319,20 +319,17 @@ lists_read(struct value map, struct scale_memory *m)
 	m->n_downs = events_read(get_list(map, "downs"), m->downs);
 }
 
-/* Checks the format number. Format 1 had none. */
+/* Rejects the state of a newer version. */
 static enum err
 format_check(struct value map, struct diag *diag)
 {
-	const struct value *v = value_object_find(map, "format");
-	int64_t format = 1;
+	uint64_t format = get_u64(map, "format");
 
-	if (v != NULL && (!value_is_number(*v) || !value_to_int64(*v, &format)))
-		format = INT64_MAX;
-	if (format >= 1 && format <= REGENT_FORMAT_MEMORY)
+	if (format == REGENT_FORMAT_MEMORY || value_object_find(map, "format") == NULL)
 		return OK;
 	return err_set(diag, ERR_VERSION, "cannot read guard state: it has "
-	    "format %lld, and this version supports up to %d",
-	    (long long)format, REGENT_FORMAT_MEMORY);
+	    "format %llu, and this version supports up to %d",
+	    (unsigned long long)format, REGENT_FORMAT_MEMORY);
 }
 
 enum err

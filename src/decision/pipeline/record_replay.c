@@ -193,8 +193,8 @@ count_value(struct arena *arena, uint64_t n)
 	return n == UINT64_MAX ? VALUE_UNDEF : value_number_from_u64(arena, n);
 }
 
-/* Removes the shadow version's flag, whose inputs are not recorded, the text of
- * the anomaly, and the derived fields that older versions do not store. */
+/* Removes the shadow version's flag, whose inputs are not recorded, and the
+ * incident and the anomaly, which contain text. */
 static struct value
 comparable_status(struct arena *arena, struct value status)
 {
@@ -204,8 +204,7 @@ comparable_status(struct arena *arena, struct value status)
 		return status;
 	row_status_read(status, &row);
 	return ROW_REWRITE(arena, status, status, .candidate_divergence = VALUE_NIL,
-	    .size = VALUE_NIL, .override_time = VALUE_NIL, .incident = VALUE_NIL,
-	    .probing = VALUE_NIL,
+	    .incident = VALUE_NIL,
 	    .anomaly = row.anomaly.len != 0 ? value_string_c("") : VALUE_NIL);
 }
 

@@ -47,8 +47,7 @@ struct pipeline_tick {
 	bool explain; /* Compute the result's explanation. */
 	struct pipeline_shadow *shadow; /* The target's shadow evaluation, or NULL. */
 	struct row_allowance allowance; /* Known if the target's group limits it. */
-	/* Store anomaly baselines. It requires that all members support them. */
-	bool store_baselines;
+	bool store_baselines; /* Update the anomaly baselines, which simulations do not need. */
 	bool learn; /* Forecasters learn from this tick, rather than only predict. */
 	/* This is an event between ticks, and `tick_ns` is the current time. A trip can only open
 	 * a circuit, and a surge can only add replicas. Any other result has no row. */

@@ -1,19 +1,16 @@
 /* Binary encoding of metric blocks, for persistence and for backfill between
  * members.
  *
- *   record   "RGS2", u32 payload size, first 8 bytes of the payload's SHA-256
+ *   record   "RGS1", u32 payload size, first 8 bytes of the payload's SHA-256
  *   payload  width, start, covered seconds, n agents, names, n keys, keys
  *   name     length, bytes
- *   key      name, longest window in seconds, sums, cells, top, n parts, parts
+ *   key      name, longest window in seconds, attempts, sums, cells, top, n parts, parts
+ *   attempts 1 if the sums and shares include retries and overloads, otherwise 0
  *   top      0, or 1 + the index of the agent that dominates the latencies,
  *            then its folded cells (empty if it has all samples)
  *   cells    first bucket, n, counts; a 0 is followed by the number of
  *            further zeros
  *   part     agent index, last reported second + 1 (0 if none), shares
- *
- * A circuit with retries or overloads is followed by an extension: the key
- * "REGION/\n", whose sums and shares continue the circuit's and are padded with
- * zeros. Earlier versions take it for an unknown key, and can read the rest.
  *
  * Payload integers are unsigned LEB128 varints; the header is little-endian. A
  * block with many keys has several records. Each record is validated completely
@@ -29,8 +26,7 @@ enum {
 	RECORD_BODY_BYTES = 1 << 20, /* Key bytes after which a record ends. */
 };
 #define CELL_MAX (UINT64_C(1) << 40) /* Maximum count of one histogram bucket. */
-#define EXTENSION_SUFFIX "/\n"
-static const char magic[4] = { 'R', 'G', 'S', '2' };
+static const char magic[4] = { 'R', 'G', 'S', '1' };
 
 /* -- Encoding -- */
 
@@ -112,7 +108,7 @@ part_has_any(const struct part *part, const struct block_span *span)
 
 static void
 put_parts(struct buf *buf, struct series *series, const struct block_span *span,
-    size_t first_share)
+    size_t n_shares)
 {
 	struct map_entry *e;
 	size_t i, k, n = 0;
@@ -129,8 +125,8 @@ put_parts(struct buf *buf, struct series *series, const struct block_span *span,
 			continue;
 		put_varint(buf, part->agent->number);
 		put_varint(buf, (uint64_t)last_reported(part, span));
-		for (k = first_share; k < first_share + SHARE__COMMON; k++)
-			put_varint(buf, k < SHARE__COUNT ? shares.v[k] : 0);
+		for (k = 0; k < n_shares; k++)
+			put_varint(buf, shares.v[k]);
 	}
 }
 
@@ -153,13 +149,15 @@ put_series(struct buf *buf, struct series *series, const struct block_span *span
 {
 	struct sums sums = series_sums(&series->intervals, step_from(span),
 	    step_to(span));
+	bool attempts = sums.v[SUM_RETRIES] != 0 || sums.v[SUM_OVERLOADS] != 0;
 	struct hist_cells *cells = NULL;
 	int64_t step;
 	size_t i;
 
 	put_name(buf, series->key);
 	put_varint(buf, series_retention(series) * WINDOW_INTERVAL_S);
-	for (i = 0; i < SUM__COMMON; i++)
+	put_varint(buf, attempts);
+	for (i = 0; i < (attempts ? SUM__COUNT : SUM__COMMON); i++)
 		put_varint(buf, sums.v[i]);
 	for (step = step_from(span); step < step_to(span); step++)
 		if (prefix_has(&series->intervals, step))
@@ -168,28 +166,7 @@ put_series(struct buf *buf, struct series *series, const struct block_span *span
 	put_cells(buf, cells);
 	mem_free(cells);
 	put_top(buf, series, span);
-	put_parts(buf, series, span, 0);
-}
-
-/* Writes the extension of a series, and returns true, if it needs one. */
-static bool
-put_extension(struct buf *buf, struct series *series, const struct block_span *span)
-{
-	struct sums sums = series_sums(&series->intervals, step_from(span), step_to(span));
-	size_t region_len = strcspn(series->key, "/");
-
-	if (sums.v[SUM_RETRIES] == 0 && sums.v[SUM_OVERLOADS] == 0)
-		return false;
-	put_varint(buf, region_len + strlen(EXTENSION_SUFFIX));
-	buf_add(buf, series->key, region_len);
-	buf_add_c(buf, EXTENSION_SUFFIX);
-	put_varint(buf, 0); /* No window. */
-	for (size_t i = SUM__COMMON; i < 2 * SUM__COMMON; i++)
-		put_varint(buf, i < SUM__COUNT ? sums.v[i] : 0);
-	put_cells(buf, NULL);
-	put_varint(buf, 0); /* No dominant agent. */
-	put_parts(buf, series, span, SHARE__COMMON);
-	return true;
+	put_parts(buf, series, span, attempts ? SHARE__COUNT : SHARE__COMMON);
 }
 
 static bool
@@ -298,8 +275,8 @@ window_store_write_block(struct window_store *store,
 		if (dirty_only)
 			series->dirty &= ~bit;
 		all++;
-		n += put_extension(&body, series, span) ? 2 : 1;
-		if (body.len < RECORD_BODY_BYTES && n + 2 <= WINDOW_KEYS_MAX)
+		n++;
+		if (body.len < RECORD_BODY_BYTES && n < WINDOW_KEYS_MAX)
 			continue;
 		put_record(store, span, n, &body, buf);
 		n = 0;
@@ -441,11 +418,13 @@ decode_series(struct arena *arena, struct reader *r, const struct record *record
     struct decoded_series *s)
 {
 	const unsigned char *begin = r->p;
+	bool attempts;
 	size_t i, k;
 
 	s->key = read_name(r);
 	s->window_s = (unsigned)read_bounded(r, WINDOW_MAX_S);
-	for (i = 0; i < SUM__COMMON; i++)
+	attempts = read_bounded(r, 1) != 0;
+	for (i = 0; i < (attempts ? SUM__COUNT : SUM__COMMON); i++)
 		s->sums.v[i] = read_varint(r);
 	s->cells = read_cells(r);
 	s->top = (size_t)read_bounded(r, record->n_agents);
@@ -461,7 +440,7 @@ decode_series(struct arena *arena, struct reader *r, const struct record *record
 		    (int64_t)read_bounded(r, record->span.width_s);
 		if (part->agent >= record->n_agents)
 			r->bad = true;
-		for (k = 0; k < SHARE__COMMON; k++)
+		for (k = 0; k < (attempts ? SHARE__COUNT : SHARE__COMMON); k++)
 			part->shares.v[k] = read_bounded(r, UINT32_MAX);
 	}
 	s->bytes = str_from((const char *)begin, (size_t)(r->p - begin));
@@ -514,22 +493,6 @@ record_free(struct record *record)
 }
 
 static bool
-is_extension(const struct decoded_series *s)
-{
-	return str_ends_with(s->key, STR(EXTENSION_SUFFIX));
-}
-
-static void
-apply_extension(struct decoded_series *s, const struct decoded_series *extension)
-{
-	for (size_t k = SUM__COMMON; k < SUM__COUNT; k++)
-		s->sums.v[k] = extension->sums.v[k - SUM__COMMON];
-	for (size_t i = 0; i < MIN(s->n_parts, extension->n_parts); i++)
-		for (size_t k = SHARE__COMMON; k < SHARE__COUNT; k++)
-			s->parts[i].shares.v[k] = extension->parts[i].shares.v[k - SHARE__COMMON];
-}
-
-static bool
 decode_record(struct arena *arena, struct reader *r, struct record *record)
 {
 	size_t i, n;
@@ -545,8 +508,6 @@ decode_record(struct arena *arena, struct reader *r, struct record *record)
 	for (i = 0; i < n && !r->bad; i++) {
 		record->n_series++;
 		decode_series(arena, r, record, &record->series[i]);
-		if (i != 0 && is_extension(&record->series[i]))
-			apply_extension(&record->series[i - 1], &record->series[i]);
 	}
 	return !r->bad && r->p == r->end;
 }
@@ -591,8 +552,7 @@ metric_block_visit(struct str bytes, metric_block_visit_fn *visit, void *data,
 		const struct decoded_series *s = &record.series[i];
 		const struct metric_sums sums = sums_public(&s->sums);
 
-		if (!is_extension(s))
-			visit(data, &record.span, s->key, &sums, s->cells);
+		visit(data, &record.span, s->key, &sums, s->cells);
 	}
 	record_free(&record);
 	arena_free(arena);
@@ -796,8 +756,7 @@ window_store_restore_block(struct window_store *store, struct str bytes,
 	if (e != OK)
 		goto out;
 	for (size_t i = 0; i < record.n_series; i++)
-		if (!is_extension(&record.series[i]))
-			restore_series(store, &record, &record.series[i]);
+		restore_series(store, &record, &record.series[i]);
 	for (int64_t s = step_from(&record.span); s < step_to(&record.span);
 	     s++)
 		window_store_cover_interval(store, s,

@@ -236,14 +236,8 @@ codec_sums(struct codec *t, struct metric_sums *sums)
 	codec_fixed_point(t, &sums->memory_sum);
 	codec_count(t, &sums->cpu_n);
 	codec_count(t, &sums->memory_n);
-}
-
-/* These come last in an entry, so that they read as 0 from older recordings. */
-static void
-codec_attempts(struct codec *t, uint64_t *retries, uint64_t *overloads)
-{
-	codec_count(t, retries);
-	codec_count(t, overloads);
+	codec_count(t, &sums->retries);
+	codec_count(t, &sums->overloads);
 }
 
 static void
@@ -340,7 +334,6 @@ window_store_read(const struct window_store *store, struct str key,
 		codec_gauges(&t, ret);
 		codec_latency(&t, &ret->latency);
 		codec_call_state(&t, ret);
-		codec_attempts(&t, &ret->sums.retries, &ret->sums.overloads);
 	} else {
 		codec_count(&t, &ret->sums.rejected);
 	}
@@ -359,10 +352,8 @@ window_store_sums(const struct window_store *store, struct str key,
 		return known;
 	t = entry_begin(store, QUERY_SUMS, key, window_s, at_s);
 	known = codec_length(&t, known, 1) != 0;
-	if (known) {
+	if (known)
 		codec_sums(&t, ret);
-		codec_attempts(&t, &ret->retries, &ret->overloads);
-	}
 	entry_end(&t);
 	return known;
 }
@@ -455,9 +446,9 @@ window_store_shares(const struct window_store *store, struct str key,
 		codec_count(&t, &shares[i].errors);
 		codec_count(&t, &shares[i].slow);
 		codec_count(&t, &shares[i].rejected);
+		codec_count(&t, &shares[i].retries);
+		codec_count(&t, &shares[i].overloads);
 	}
-	for (size_t i = 0; i < n; i++)
-		codec_attempts(&t, &shares[i].retries, &shares[i].overloads);
 	entry_end(&t);
 	return n;
 }

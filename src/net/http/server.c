@@ -14,7 +14,6 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "base/deprecated.h"
 #include "base/resource_limits.h"
 #include "net/http/http.h"
 #include "net/http/handshake_throttle.h"
@@ -532,34 +531,12 @@ http_hold(struct http_server *server, struct MHD_Connection *connection,
 	return true;
 }
 
-enum { ALIASED_PATH_MAX = 256 };
-
-/* Returns the current path for a deprecated one, otherwise `path` itself. */
-static const char *
-resolve_path(const char *path, char scratch[ALIASED_PATH_MAX])
-{
-	const char *slash = strrchr(path, '/');
-	struct str old = str_from_c(path), current;
-
-	if (slash == NULL || !str_starts_with(old, STR("/v1/")))
-		return path;
-	if (deprecated_find(DEPRECATED_URL, old) == NULL)
-		old.len = (size_t)(slash + 1 - path);
-	current = deprecated_use(DEPRECATED_URL, old);
-	if (current.p == path)
-		return path;
-	IGNORE_RESULT(snprintf(scratch, ALIASED_PATH_MAX, STR_FMT "%s",
-	    STR_ARG(current), path + old.len));
-	return scratch;
-}
-
 static enum MHD_Result
 handle_request(struct http_server *server, struct MHD_Connection *connection,
     const char *url, const char *method, struct request_state *pending)
 {
-	char scratch[ALIASED_PATH_MAX];
 	struct http_request request = { .method = method,
-		.path = resolve_path(url, scratch), .rest = "",
+		.path = url, .rest = "",
 		.body = buf_str(&pending->body), .state = pending };
 	struct http_response response;
 	enum MHD_Result result;

@@ -6,8 +6,7 @@
  *           position (4) | key | blob digests | body
  *   string: length (4) | bytes
  *
- * A frame may refer to the last BATCH_PREFIX_BYTES of the segment's earlier records.
- * Earlier versions wrote "RGHB" and the records themselves. */
+ * A frame may refer to the last BATCH_PREFIX_BYTES of the segment's earlier records. */
 #include "storage/history/internal.h"
 
 enum { CHECKSUM_SIZE = 8 };
@@ -145,11 +144,8 @@ history_batch_decode(struct str *bytes, struct buf *out)
 	if (rest.bad)
 		return false;
 	sha256_bytes(records.p, records.len, digest);
-	if (memcmp(sum.p, digest, CHECKSUM_SIZE) != 0)
-		return false;
-	if (str_eq_c(magic, "RGHB"))
-		buf_add_str(out, records);
-	else if (memcmp(magic.p, batch_magic, sizeof(batch_magic)) != 0 ||
+	if (memcmp(sum.p, digest, CHECKSUM_SIZE) != 0 ||
+	    memcmp(magic.p, batch_magic, sizeof(batch_magic)) != 0 ||
 	    !history_decompress_batch(records, out))
 		return false;
 	*bytes = str_from(rest.p, (size_t)(rest.end - rest.p));

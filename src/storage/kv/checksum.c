@@ -20,13 +20,6 @@ stamp_encode(const struct store_stamp *stamp, struct buf *out)
 	buf_add(out, stamp->hash, sizeof(stamp->hash));
 }
 
-bool
-stamp_is_old(struct str bytes)
-{
-	return bytes.len >= 4 &&
-	    bytes_get_u32((const unsigned char *)bytes.p) < STORE_SCHEMA;
-}
-
 enum err
 stamp_decode(struct str bytes, struct store_stamp *ret_stamp, struct diag *diag)
 {
@@ -35,9 +28,9 @@ stamp_decode(struct str bytes, struct store_stamp *ret_stamp, struct diag *diag)
 	if (bytes.len < 4)
 		return err_set(diag, ERR_CORRUPT,
 		    "the database has no valid metadata record");
-	if (bytes_get_u32(p) < SCHEMA_OLDEST || bytes_get_u32(p) > STORE_SCHEMA)
+	if (bytes_get_u32(p) != STORE_SCHEMA)
 		return err_set(diag, ERR_VERSION,
-		    "the state has format %u, but this version supports up to %d",
+		    "the state has format %u, but this version supports %d",
 		    (unsigned)bytes_get_u32(p), STORE_SCHEMA);
 	if (bytes.len != STAMP_SIZE)
 		return err_set(diag, ERR_CORRUPT,

@@ -19,7 +19,6 @@
 enum {
 	DUMP_HEADER = 8 + STAMP_SIZE + 4,
 	DUMP_TABLES = STORE__COUNT - 1, /* without meta */
-	DUMP_TABLES_OLDEST = 17, /* older dumps lack the last tables */
 };
 
 /* Verification */
@@ -101,19 +100,13 @@ store_dump(struct store_txn *txn, struct buf *out, struct diag *diag)
 {
 	unsigned char digest[SHA256_SIZE];
 	size_t begin = out->len;
-	int n_tables = DUMP_TABLES;
-	uint64_t rows;
 	enum err e = OK;
 
-	/* Unused new tables are left out, so that older members can load the dump. */
-	while (n_tables > STORE_AUDIT_INDEX &&
-	    store_count(txn, (enum store_table)n_tables, &rows, diag) == OK && rows == 0)
-		n_tables--;
 	buf_reserve(out, txn->stamp.bytes + DUMP_HEADER + SHA256_SIZE);
 	buf_add_str(out, DUMP_MAGIC);
 	stamp_encode(&txn->stamp, out);
-	buf_add_u32(out, (uint32_t)n_tables);
-	for (int i = STORE_META + 1; e == OK && i <= n_tables; i++)
+	buf_add_u32(out, DUMP_TABLES);
+	for (int i = STORE_META + 1; e == OK && i < STORE__COUNT; i++)
 		e = dump_table(txn, (enum store_table)i, out, diag);
 	if (e != OK) {
 		out->len = begin;
@@ -144,8 +137,6 @@ struct loader {
 	const struct store_env *env;
 	struct store_stamp stamp; /* of the rows loaded so far */
 	struct buf scratch;
-	int n_tables; /* tables in the dump */
-	bool is_old; /* the stamp uses the old size accounting */
 };
 
 /* Initializes the loader for a dump whose stamp has been validated. */
@@ -155,16 +146,13 @@ loader_init(struct loader *loader, struct str dump, struct diag *diag)
 	const unsigned char *head = (const unsigned char *)dump.p;
 	uint32_t n = bytes_get_u32(head + DUMP_HEADER - 4);
 
-	if (n < DUMP_TABLES_OLDEST || n > DUMP_TABLES)
+	if (n != DUMP_TABLES)
 		return err_set(diag, ERR_VERSION, "a dump has %u tables, but "
-		    "this version supports %d to %d: another version wrote it",
-		    (unsigned)n, DUMP_TABLES_OLDEST, DUMP_TABLES);
+		    "this version supports %d: another version wrote it",
+		    (unsigned)n, DUMP_TABLES);
 	*loader = (struct loader){
 		.rest = str_from(dump.p + DUMP_HEADER,
 		    dump.len - DUMP_HEADER - SHA256_SIZE),
-		.n_tables = (int)n,
-		.is_old = stamp_is_old(str_from(dump.p + DUMP_MAGIC.len,
-		    STAMP_SIZE)),
 	};
 	return OK;
 }
@@ -245,13 +233,12 @@ load_rows(struct loader *loader, const struct store_stamp *stamp,
 {
 	enum err e = OK;
 
-	for (int i = 0; e == OK && i < loader->n_tables; i++)
-		e = load_table(loader, (enum store_table)(STORE_META + 1 + i),
-		    diag);
+	for (int i = STORE_META + 1; e == OK && i < STORE__COUNT; i++)
+		e = load_table(loader, (enum store_table)i, diag);
 	if (e != OK)
 		return e;
 	if (loader->rest.len != 0 || loader->stamp.rows != stamp->rows ||
-	    (!loader->is_old && loader->stamp.bytes != stamp->bytes) ||
+	    loader->stamp.bytes != stamp->bytes ||
 	    memcmp(loader->stamp.hash, stamp->hash, SHA256_SIZE) != 0)
 		return err_set(diag, ERR_CORRUPT,
 		    "the rows of the state dump do not match its stamp");

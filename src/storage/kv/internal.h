@@ -9,7 +9,6 @@
 
 enum {
 	STAMP_SIZE = 4 + 4 * 8 + SHA256_SIZE, /* bytes of the stamp's row */
-	SCHEMA_OLDEST = 1, /* oldest readable schema, which counted raw bytes */
 };
 
 /* The share of STORE_DEDUP in the stamp. It is kept in memory only. */
@@ -87,9 +86,6 @@ void views_resume(struct store *store);
 
 /* Appends the encoded stamp to `out`. */
 void stamp_encode(const struct store_stamp *stamp, struct buf *out);
-/* Returns true if an encoded stamp has an older schema, whose `bytes` must be
- * recomputed. */
-bool stamp_is_old(struct str bytes);
 /* Decodes a stamp. Returns ERR_VERSION or ERR_CORRUPT. */
 MUST_CHECK enum err stamp_decode(struct str bytes,
     struct store_stamp *ret_stamp, struct diag *diag);
@@ -125,6 +121,3 @@ int stored_row_verify(enum store_table table, const MDB_val *key, MDB_val *value
 /* Verifies that a search for `key` ends at the right place. */
 int stored_row_check_position(MDB_txn *txn, const struct store_env *env, enum store_table table,
     const MDB_val *key);
-
-/* Rewrites all rows of a table that was written without checksums. */
-int stored_rows_add_checksums(MDB_txn *txn, const struct store_env *env, enum store_table table);

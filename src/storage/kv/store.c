@@ -86,48 +86,21 @@ sum_table(MDB_txn *txn, const struct store_env *env, enum store_table table,
 	return rc == MDB_NOTFOUND ? 0 : rc;
 }
 
-/* Recomputes the size of a state whose stamp uses the old accounting. */
-static enum err
-recount(MDB_txn *txn, const struct store_env *env, struct store_stamp *stamp,
-    struct diag *diag)
-{
-	struct store_stamp found = { 0 };
-	int rc = 0;
-
-	for (int i = STORE_META + 1; rc == 0 && i < STORE__COUNT; i++)
-		rc = sum_table(txn, env, (enum store_table)i, &found);
-	if (rc != 0)
-		return store_failed(diag, "count the rows", rc);
-	stamp->bytes = found.bytes;
-	return stamp_write(txn, env, stamp, diag);
-}
-
-/* Validates the stamp, or writes the first one, and converts an older database. Its
- * stamp has no checksum if its rows have none. */
+/* Validates the stamp, or writes the first one. */
 static enum err
 env_stamp(MDB_txn *txn, const struct store_env *env, struct diag *diag)
 {
 	MDB_val key = { 5, (void *)(uintptr_t) "stamp" }, value;
 	struct store_stamp stamp = { 0 };
 	int rc = mdb_get(txn, env->tables[STORE_META], &key, &value);
-	bool has_checksums = rc == 0 && value.mv_size != STAMP_SIZE, is_old;
-	enum err e;
 
 	if (rc == MDB_NOTFOUND)
 		return stamp_write(txn, env, &stamp, diag);
-	if (has_checksums)
+	if (rc == 0)
 		rc = stored_row_verify(STORE_META, &key, &value);
 	if (rc != 0)
 		return store_failed(diag, "read the stamp", rc);
-	is_old = stamp_is_old(str_from(value.mv_data, value.mv_size));
-	e = stamp_decode(str_from(value.mv_data, value.mv_size), &stamp, diag);
-	if (e != OK)
-		return e;
-	for (int i = 0; !has_checksums && rc == 0 && i < STORE__COUNT; i++)
-		rc = stored_rows_add_checksums(txn, env, (enum store_table)i);
-	if (rc != 0)
-		return store_failed(diag, "add checksums", rc);
-	return is_old ? recount(txn, env, &stamp, diag) : OK;
+	return stamp_decode(str_from(value.mv_data, value.mv_size), &stamp, diag);
 }
 
 static enum err

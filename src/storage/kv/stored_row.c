@@ -95,29 +95,3 @@ stored_row_get(MDB_txn *txn, const struct store_env *env, enum store_table table
 	rc = stored_row_check_position(txn, env, table, &key);
 	return rc == 0 ? MDB_NOTFOUND : rc;
 }
-
-int
-stored_rows_add_checksums(MDB_txn *txn, const struct store_env *env, enum store_table table)
-{
-	struct buf copy = { 0 };
-	MDB_cursor *cursor;
-	MDB_val key, value;
-	int rc = mdb_cursor_open(txn, env->tables[table], &cursor);
-
-	if (rc != 0)
-		return rc;
-	while (rc == 0 && (rc = mdb_cursor_get(cursor, &key, &value, MDB_NEXT)) == 0) {
-		/* The write invalidates both pointers, and may move the row. */
-		buf_clear(&copy);
-		buf_add(&copy, key.mv_data, key.mv_size);
-		buf_add(&copy, value.mv_data, value.mv_size);
-		key.mv_data = copy.data;
-		value.mv_data = copy.data + key.mv_size;
-		rc = stored_row_put(txn, env, table, key, value, 0);
-		if (rc == 0)
-			rc = mdb_cursor_get(cursor, &key, &value, MDB_SET);
-	}
-	mdb_cursor_close(cursor);
-	buf_fini(&copy);
-	return rc == MDB_NOTFOUND ? 0 : rc;
-}

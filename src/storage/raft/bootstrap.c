@@ -363,7 +363,7 @@ create_joining_member(const char *dir, uint64_t id, struct diag *diag)
 	if (e == OK)
 		e = vote_save(raft_dir, &vote, diag);
 	if (e == OK)
-		e = vote_open(raft_dir, false, &vote, &repaired, diag);
+		e = vote_open(raft_dir, &vote, &repaired, diag);
 	if (e != OK)
 		return e;
 	member_create(&member, dir, no_cluster, id);

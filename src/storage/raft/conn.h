@@ -40,8 +40,7 @@ enum { FLAG_MORE = 1, FLAG_FIRST = 2, FLAG_FAILED = 4, FLAG_LOST = 8,
 	FLAG_REMOVED = 16 };
 /* Flags in the second byte of a status message. */
 enum { PEER_STATUS_REJOINING = 1, PEER_STATUS_SOLE_SURVIVOR = 2 };
-/* The bits above the flags hold the supported entry format. Older versions
- * ignore them. */
+/* The bits above the flags hold the supported entry format. */
 enum { PEER_STATUS_FORMAT_SHIFT = 2 };
 
 enum frame_kind {
@@ -61,9 +60,6 @@ struct conn {
 	struct peer *peer; /* NULL until identified */
 	struct net_stream *stream;
 	bool inbound, ready;
-	/* Entry format in the last status on this connection; 0 = none yet. The
-	 * peer's own record can be stale, because it survives a downgrade. */
-	unsigned peer_format;
 	struct buf parts[KIND__COUNT]; /* reassembly buffers, by kind */
 	struct buf snapshot; /* snapshot data being received */
 	struct cluster_reply *replies; /* pending replies */

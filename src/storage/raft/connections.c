@@ -382,8 +382,6 @@ status_send(struct conn *conn, enum frame_kind kind)
 	struct peer_status status;
 
 	peers->events.get_status(&status, peers->data);
-	if (conn->peer_format < status.digest_format)
-		status.digest = 0;
 	bytes[0] = (unsigned char)status.role;
 	bytes[1] = (unsigned char)((status.rejoining ? PEER_STATUS_REJOINING : 0) |
 	    (status.sole_survivor ? PEER_STATUS_SOLE_SURVIVOR : 0) |
@@ -443,7 +441,6 @@ handle_status(struct conn *conn, enum frame_kind kind, const unsigned char *byte
 	status->rejoining = (bytes[1] & PEER_STATUS_REJOINING) != 0;
 	status->sole_survivor = (bytes[1] & PEER_STATUS_SOLE_SURVIVOR) != 0;
 	status->format = bytes[1] >> PEER_STATUS_FORMAT_SHIFT;
-	conn->peer_format = status->format;
 	status->term = bytes_get_u64(bytes + 2);
 	status->applied_index = bytes_get_u64(bytes + 10);
 	status->digest = bytes_get_u64(bytes + 18);

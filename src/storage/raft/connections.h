@@ -29,7 +29,6 @@ struct peer_status {
 	bool has_clock;
 	bool rejoining, sole_survivor; /* see struct member */
 	unsigned format; /* supported entry format; 0 = unknown */
-	unsigned digest_format; /* see struct cluster_options; not sent */
 };
 
 struct peers_events {

@@ -1,6 +1,6 @@
 /* The member file, which is text and is replaced atomically:
  *
- *   regent-member 3
+ *   regent-member 1
  *   cluster HEX
  *   id N
  *   incarnation HEX
@@ -10,10 +10,8 @@
  *   peer ID INCARNATION STARTS RUN ACKED   (repeated)
  *   sum HEX
  *
- * SURVIVOR is 1 after a forced recovery, and 2 until the log records it. Format
- * 2 lacks that field and the removed phase; format 1 also lacks phase, run and
- * sum. Acknowledged indexes change often, so they also have their own file,
- * `acked`:
+ * SURVIVOR is 1 after a forced recovery, and 2 until the log records it.
+ * Acknowledged indexes change often, so they also have their own file, `acked`:
  *
  *   peer ID INCARNATION ACKED   (repeated)
  *   sum HEX */
@@ -31,7 +29,7 @@
 #include "storage/raft/checksum_file.h"
 
 enum {
-	MEMBER_FORMAT = 3,
+	MEMBER_FORMAT = 1,
 	HEX_MAX = 2 * MEMBER_RANDOM_SIZE + 1,
 	RECENT_RUNS_HEX = 2 * MEMBER_RECENT_RUNS * MEMBER_RUN_PREFIX_SIZE + 1,
 };
@@ -134,32 +132,26 @@ read_hex(const char *text, unsigned char out[MEMBER_RANDOM_SIZE])
 
 /* Parses one peer line. */
 static bool
-read_peer(const char **text, int format, struct member_peer *peer)
+read_peer(const char **text, struct member_peer *peer)
 {
-	char incarnation[HEX_MAX], run[HEX_MAX] = "";
+	char incarnation[HEX_MAX], run[HEX_MAX];
 	int end = 0, n;
 
 	*peer = (struct member_peer){ .id = 0 };
-	if (format == 1)
-		n = 1 + sscanf(*text, "peer %" SCNu64 " %32s %" SCNu64 " %"
-		    SCNu64 " %n", &peer->id, incarnation, &peer->starts,
-		    &peer->acked, &end);
-	else
-		n = sscanf(*text, "peer %" SCNu64 " %32s %" SCNu64 " %32s %"
-		    SCNu64 " %n", &peer->id, incarnation, &peer->starts, run,
-		    &peer->acked, &end);
+	n = sscanf(*text, "peer %" SCNu64 " %32s %" SCNu64 " %32s %" SCNu64 " %n",
+	    &peer->id, incarnation, &peer->starts, run, &peer->acked, &end);
 	*text += end;
 	return n == 5 && end != 0 && read_hex(incarnation, peer->incarnation) &&
-	    (format == 1 || read_hex(run, peer->run));
+	    read_hex(run, peer->run);
 }
 
 /* Parses the peer lines. */
 static bool
-read_peers(struct member *member, int format, const char *text)
+read_peers(struct member *member, const char *text)
 {
 	while (*text != 0) {
 		if (member->n_peers == CLUSTER_MEMBERS_MAX ||
-		    !read_peer(&text, format, &member->peers[member->n_peers]))
+		    !read_peer(&text, &member->peers[member->n_peers]))
 			return false;
 		member->n_peers++;
 	}
@@ -167,34 +159,29 @@ read_peers(struct member *member, int format, const char *text)
 }
 
 static bool
-read_all(struct member *member, struct buf *buf, int format)
+read_all(struct member *member, struct buf *buf)
 {
 	char cluster[HEX_MAX], incarnation[HEX_MAX], recent_runs[RECENT_RUNS_HEX];
 	int end = 0, phase = 0, survivor = 0;
 	const char *text;
 
-	if (format > 1 && !checksum_file_verify(buf))
+	if (!checksum_file_verify(buf))
 		return false;
 	text = buf_cstr(buf);
-	if (sscanf(text, "regent-member %*d cluster %32s id %" SCNu64
-		" incarnation %32s starts %" SCNu64 " %n", cluster,
-		&member->id, incarnation, &member->starts, &end) != 4 ||
+	if (sscanf(text, "regent-member %*d cluster %32s id %" SCNu64 " incarnation %32s"
+		" starts %" SCNu64 " lives %128s phase %d %d %n", cluster, &member->id,
+		incarnation, &member->starts, recent_runs, &phase, &survivor, &end) != 7 ||
 	    end == 0 || member->id == 0 ||
 	    !read_hex(cluster, member->cluster_id) ||
-	    !read_hex(incarnation, member->incarnation))
+	    !read_hex(incarnation, member->incarnation) ||
+	    hex_decode(str_from_c(recent_runs), member->recent_runs,
+		sizeof(member->recent_runs)) != OK ||
+	    phase < MEMBER_HEALTHY || phase > MEMBER_REMOVED)
 		return false;
-	text += end;
-	end = 0;
-	if (format > 1 && (sscanf(text, "lives %128s phase %d %d %n", recent_runs,
-		&phase, &survivor, &end) != 3 || hex_decode(str_from_c(recent_runs),
-		member->recent_runs, sizeof(member->recent_runs)) != OK ||
-	    phase < MEMBER_HEALTHY || phase > MEMBER_REMOVED))
-		return false;
-	member->legacy_format = format == 1;
 	member->phase = (enum member_phase)phase;
 	member->sole_survivor = survivor != 0;
 	member->recovery_pending = survivor > 1;
-	return read_peers(member, format, text + end);
+	return read_peers(member, text + end);
 }
 
 /* Merges the newer acknowledged indexes from the file `acked`. */
@@ -262,11 +249,10 @@ member_load(struct member *member, const char *dir, struct diag *diag)
 	if (e != OK)
 		return e;
 	snprintf(loaded.dir, sizeof(loaded.dir), "%s", dir);
-	if (sscanf(buf_cstr(&buf), "regent-member %d", &format) == 1 &&
-	    (format < 1 || format > MEMBER_FORMAT))
+	if (sscanf(buf_cstr(&buf), "regent-member %d", &format) == 1 && format != MEMBER_FORMAT)
 		e = err_set(diag, ERR_VERSION, "%s: format %d is not known",
 		    path, format);
-	else if (format == 0 || !read_all(&loaded, &buf, format))
+	else if (!read_all(&loaded, &buf))
 		e = err_set(diag, ERR_CORRUPT, "%s is damaged. " MEMBER_REJOIN_HINT,
 		    path);
 	buf_fini(&buf);

@@ -47,7 +47,6 @@ struct member {
 	/* Prefixes of recent run ids, newest first. They expose a cloned disk
 	 * whose start count has caught up. */
 	unsigned char recent_runs[MEMBER_RECENT_RUNS][MEMBER_RUN_PREFIX_SIZE];
-	bool legacy_format; /* loaded from a format 1 file */
 	enum member_phase phase;
 	bool sole_survivor; /* sole survivor of a forced recovery */
 	bool recovery_pending; /* the recovery is not yet in the log */

@@ -581,8 +581,7 @@ check_identity(struct cluster *cluster, struct diag *diag)
 
 	if (e != OK)
 		return e;
-	e = vote_open(raft_dir, member->legacy_format, &cluster->vote,
-	    &repaired, diag);
+	e = vote_open(raft_dir, &cluster->vote, &repaired, diag);
 	if (e == OK && repaired)
 		cluster_log(cluster, LOG_WARN,
 		    "rebuilt outdated or damaged Raft metadata from the vote "
@@ -593,8 +592,7 @@ check_identity(struct cluster *cluster, struct diag *diag)
 			member->id };
 		e = vote_save(raft_dir, &cluster->vote, diag);
 		if (e == OK)
-			e = vote_open(raft_dir, false, &cluster->vote, &repaired,
-			    diag);
+			e = vote_open(raft_dir, &cluster->vote, &repaired, diag);
 	}
 	if (member->phase != MEMBER_HEALTHY) {
 		cluster->rejoin.phase = REJOIN_AWAIT_TERMS;

@@ -175,9 +175,6 @@ struct cluster_options {
 	/* Highest entry format that this member can apply, advertised to peers.
 	 * At most CLUSTER_FORMAT_MAX. */
 	unsigned format;
-	/* Lowest format of the peers that compute the same digest. Digests are
-	 * not exchanged with older peers. 0 = all peers. */
-	unsigned digest_format;
 	unsigned election_timeout_ms; /* 0 = 1000 */
 	unsigned heartbeat_ms; /* 0 = 100 */
 	/* Snapshot thresholds in entries (default 8192) and bytes (default 32

@@ -133,7 +133,6 @@ peer_monitor_get_status(struct peer_status *ret_status, void *data)
 		.sole_survivor = cluster->member.sole_survivor,
 		.format = MIN(cluster->options.format,
 		    (unsigned)CLUSTER_FORMAT_MAX),
-		.digest_format = cluster->options.digest_format,
 	};
 }
 
@@ -174,13 +173,11 @@ void
 peer_monitor_on_status(uint64_t from, const struct peer_status *status, void *data)
 {
 	struct cluster *cluster = data;
-	bool comparable = !status->rejoining &&
-	    status->format >= cluster->options.digest_format;
 	struct hash_check_peer *other;
 
 	check_complete(cluster);
 	other = hash_check_report(&cluster->hash_check, from, status->digest_index,
-	    comparable ? status->digest : 0);
+	    status->rejoining ? 0 : status->digest);
 	if (status->rejoining) /* its previous state was discarded */
 		other->differs_at = other->equal_at = 0;
 	if (is_ahead_of_leader(cluster, status))

@@ -7,8 +7,7 @@
  * and serves all reads queued before it.
  *
  * A rejoining member has lost its votes and does not count. If no majority
- * confirms, for example because peers run an older version, the reads fall back
- * to a log entry (propose_next()). */
+ * confirms, the reads fall back to a log entry (propose_next()). */
 #include "storage/raft/conn.h"
 #include "storage/raft/internal.h"
 

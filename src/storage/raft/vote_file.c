@@ -121,19 +121,12 @@ vote_read(const char *dir, struct vote *ret, struct diag *diag)
 }
 
 enum err
-vote_open(const char *dir, bool legacy, struct vote *ret_vote, bool *ret_repaired,
-    struct diag *diag)
+vote_open(const char *dir, struct vote *ret_vote, bool *ret_repaired, struct diag *diag)
 {
 	struct vote vote = { 0 }, uv_vote;
 	bool found = metadata_newest(dir, &uv_vote);
-	char path[600];
-	enum err e = OK;
+	enum err e = vote_read(dir, &vote, diag);
 
-	file_path(dir, "vote", path);
-	if (legacy && found && access(path, F_OK) != 0)
-		e = vote_save(dir, &uv_vote, diag);
-	if (e == OK)
-		e = vote_read(dir, &vote, diag);
 	if (e != OK)
 		return e;
 	*ret_repaired = !found || uv_vote.term != vote.term ||

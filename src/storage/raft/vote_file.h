@@ -13,7 +13,6 @@ struct vote {
 MUST_CHECK enum err vote_save(const char *dir, const struct vote *vote,
     struct diag *diag);
 /* Reads the vote and rewrites raft_uv's metadata if it differs, setting
- * `*ret_repaired`. With `legacy`, a missing file is created from that metadata.
- * Returns ERR_CORRUPT if the file is damaged or missing. */
-MUST_CHECK enum err vote_open(const char *dir, bool legacy, struct vote *ret_vote,
+ * `*ret_repaired`. Returns ERR_CORRUPT if the file is damaged or missing. */
+MUST_CHECK enum err vote_open(const char *dir, struct vote *ret_vote,
     bool *ret_repaired, struct diag *diag);

@@ -5,7 +5,7 @@
 #include "storage/state/internal.h"
 
 static enum err
-apply_audit(struct apply *a, const struct state_command *c, struct value *ret)
+apply_record_event(struct apply *a, const struct state_command *c, struct value *ret)
 {
 	UNUSED(c);
 	UNUSED(ret);
@@ -15,55 +15,58 @@ apply_audit(struct apply *a, const struct state_command *c, struct value *ret)
 
 static command_fn *const handlers[STATE__COMMAND_COUNT] = {
 	[STATE_PUT_CHUNK] = apply_put_chunk,
-	[STATE_PUT_BUNDLE] = apply_put_bundle,
-	[STATE_ACTIVATE] = apply_activate,
-	[STATE_ROLLBACK] = apply_rollback,
-	[STATE_PULL_BUNDLE] = apply_pull_bundle,
-	[STATE_STOP_BUNDLE] = apply_stop_bundle,
-	[STATE_NOTE_BUNDLE] = apply_note_bundle,
+	[STATE_PUSH_BUNDLE] = apply_push_bundle,
+	[STATE_ACTIVATE_BUNDLE] = apply_activate_bundle,
+	[STATE_ROLLBACK_BUNDLE] = apply_rollback_bundle,
+	[STATE_SET_BUNDLE_SOURCE] = apply_set_bundle_source,
+	[STATE_DELETE_BUNDLE_SOURCE] = apply_delete_bundle_source,
+	[STATE_RECORD_BUNDLE_ERROR] = apply_record_bundle_error,
 	[STATE_START_ROLLOUT] = apply_start_rollout,
-	[STATE_TURN_ROLLOUT] = apply_turn_rollout,
-	[STATE_NOTE_ROLLOUT] = apply_note_rollout,
+	[STATE_PAUSE_ROLLOUT] = apply_pause_rollout,
+	[STATE_RESUME_ROLLOUT] = apply_pause_rollout,
+	[STATE_ABORT_ROLLOUT] = apply_abort_rollout,
+	[STATE_RECORD_VERDICT] = apply_record_verdict,
+	[STATE_RECORD_COMPARISON] = apply_record_comparison,
 	[STATE_APPROVE_ROLLOUT] = apply_approve_rollout,
 	[STATE_PROMOTE_ROLLOUT] = apply_approve_rollout,
 	[STATE_PUT_TARGET] = apply_put_target,
 	[STATE_DELETE_TARGET] = apply_delete_target,
-	[STATE_PIN_TARGET] = apply_pin_target,
+	[STATE_OVERRIDE_TARGET] = apply_override_target,
 	[STATE_RELEASE_TARGET] = apply_release_target,
 	[STATE_PUT_CIRCUIT] = apply_put_circuit,
 	[STATE_DELETE_CIRCUIT] = apply_delete_circuit,
-	[STATE_FORCE_CIRCUIT] = apply_force_circuit,
+	[STATE_OVERRIDE_CIRCUIT] = apply_override_circuit,
 	[STATE_RELEASE_CIRCUIT] = apply_release_circuit,
 	[STATE_PUT_DATA] = apply_put_data,
-	[STATE_DELETE_DATA] = apply_delete_data,
+	[STATE_DELETE_DATA] = data_add_version,
 	[STATE_ROLLBACK_DATA] = apply_rollback_data,
 	[STATE_APPROVE_DATA] = apply_resolve_data,
 	[STATE_REJECT_DATA] = apply_resolve_data,
-	[STATE_PULL_DATA] = apply_pull_data,
-	[STATE_NOTE_PULL] = apply_note_pull,
-	[STATE_LEASE_TARGET] = apply_lease_target,
-	[STATE_DONE_TARGET] = apply_done_target,
+	[STATE_SET_DATA_SOURCE] = apply_set_data_source,
+	[STATE_RECORD_DATA_ERROR] = apply_record_data_error,
+	[STATE_GRANT_LEASE] = apply_grant_lease,
+	[STATE_RECORD_ACTUATION] = apply_record_actuation,
 	[STATE_DECIDE] = apply_decide,
 	[STATE_REGISTER_AGENT] = apply_register_agent,
-	[STATE_GRANT] = apply_grant,
-	[STATE_REVOKE] = apply_revoke,
-	[STATE_PUT_KEY] = apply_put_key,
-	[STATE_DELETE_KEY] = apply_delete_key,
-	[STATE_PUT_REVOCATION] = apply_put_revocation,
+	[STATE_GRANT_ROLE] = apply_grant_role,
+	[STATE_REVOKE_ROLE] = apply_revoke_role,
+	[STATE_ADD_SIGNING_KEY] = apply_add_signing_key,
+	[STATE_DELETE_SIGNING_KEY] = apply_delete_signing_key,
+	[STATE_REVOKE_CERTIFICATE] = apply_revoke_certificate,
 	[STATE_DELETE_REVOCATION] = apply_delete_revocation,
-	[STATE_PUT_TOKEN] = apply_put_token,
-	[STATE_USE_TOKEN] = apply_use_token,
+	[STATE_CREATE_JOIN_TOKEN] = apply_create_join_token,
+	[STATE_USE_JOIN_TOKEN] = apply_use_join_token,
 	[STATE_DELETE_AGENT] = apply_delete_agent,
 	[STATE_SET_REGION] = apply_set_region,
 	[STATE_DELETE_REGION] = apply_delete_region,
 	[STATE_DELETE_BUNDLE] = apply_delete_bundle,
-	[STATE_PUT_RECEIVER] = apply_put_receiver,
+	[STATE_ADD_RECEIVER] = apply_add_receiver,
 	[STATE_DELETE_RECEIVER] = apply_delete_receiver,
-	[STATE_NOTE_RECEIVER] = apply_note_receiver,
-	[STATE_AUDIT] = apply_audit,
-	[STATE_REWIND] = apply_rewind,
-	[STATE_RESTORE] = apply_restore,
-	[STATE_RECOVER] = apply_recover,
+	[STATE_RECORD_DELIVERY] = apply_record_delivery,
+	[STATE_RECORD_EVENT] = apply_record_event,
+	[STATE_REWIND_CLOCK] = apply_rewind_clock,
+	[STATE_RESTORE_BACKUP] = apply_restore_backup,
+	[STATE_RECOVER_CLUSTER] = apply_recover_cluster,
 };
 
 uint64_t
@@ -99,7 +102,7 @@ static bool
 quota_allows(struct apply *a, const struct state_command *c)
 {
 	/* A full database must not prevent a backup, which needs an audit record. */
-	if (c->kind == STATE_AUDIT && c->audit_retention_s != 0)
+	if (c->kind == STATE_RECORD_EVENT)
 		return true;
 	return command_is_override(c->kind) || command_frees_space(c->kind) ||
 	    !usage_reaches(a, quota_hard_limit(a));

@@ -1,12 +1,12 @@
 /* Typed structs for command arguments, generated from command.def:
  *
- *   struct args_pin_target args;
- *   args_pin_target_read(c->args, &args);
+ *   struct args_override_target args;
+ *   args_override_target_read(c->args, &args);
  *
  * decision_args.def, breaker_args.def and common_args.def have structs too.
  * Proposers build arguments from compiler-checked member names:
  *
- *   command.args = wire_object(arena, ARGS_FIELDS(pin_target, .key = ...));
+ *   command.args = wire_object(arena, ARGS_FIELDS(override_target, .key = ...));
  *
  * Arguments are validated on entry, so decoding cannot fail. An absent string
  * is { NULL, 0 }; command.def describes absent numbers. */

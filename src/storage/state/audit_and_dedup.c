@@ -224,8 +224,6 @@ dedup_evict_oldest(struct apply *a)
 	if (e == OK && (!store_key_read_str(&bytes, &client) ||
 	    !store_key_read_u64(&bytes, &seq)))
 		e = ERR_CORRUPT;
-	if (e == OK && seq == WATERMARK_SEQ) /* before format 12, watermarks were in this queue */
-		return watermark_enqueue(a, &old, a->time);
 	if (e == OK)
 		e = store_delete(a->txn, STORE_DEDUP, &old, a->diag);
 	if (e == OK)
@@ -281,8 +279,8 @@ dedup_put(struct apply *a, const struct state_command *c,
 
 /* Audit log */
 
-/* Returns the subject of a command: its object key, user, region-qualified name
- * or region. */
+/* Returns the subject of a command: its object key, user, agent, region-qualified
+ * name or region. */
 static struct value
 audit_subject(struct apply *a, const struct args_common *common)
 {
@@ -293,6 +291,8 @@ audit_subject(struct apply *a, const struct args_common *common)
 			return value_string_c(arena_printf(a->arena,
 			    STR_FMT "/" STR_FMT, STR_ARG(common->region),
 			    STR_ARG(parts[i])));
+	if (common->agent.p != NULL && common->key.p == NULL)
+		return value_string(common->agent);
 	if (common->principal.p != NULL)
 		return value_string(common->principal);
 	return wire_text(common->key.p != NULL ? common->key : common->region);
@@ -322,7 +322,7 @@ audit_args(struct apply *a, const struct state_command *c,
 {
 	static const char *const names[] = { "version", "activate", "replicas",
 		"state", "for_ns", "url", "every_ns", "sha256", "by_ns",
-		"verdict", "approve", "spec" };
+		"step", "verdict", "next", "approve", "spec" };
 	static const char *const staging[] = { "mode", "rules" };
 	static const char *const granted[] = { "region", "namespace", "role" };
 	struct args_put_target args; /* put_circuit has the same `spec` argument */

@@ -428,9 +428,7 @@ verify_agent(struct verifier *v, struct value value, struct store_key *ret)
 	struct row_agent row;
 
 	row_agent_read(value, &row);
-	*ret = key_from_text(row.agent);
-	if (v->row.key.len > ret->len)
-		*ret = key_from_pair(row.agent, row.region);
+	*ret = key_from_pair(row.agent, row.region);
 	return state_name_check(row.agent, "agent id", false, v->diag);
 }
 

@@ -95,22 +95,6 @@ stack_after_activate(struct arena *arena, const struct row_active *old,
 	return value_array(items, n);
 }
 
-/* Returns the stack after a rollback to `version`: the entries below it, or the
- * lower version numbers if it was never active. */
-static struct value
-stack_after_rollback(struct arena *arena, const struct row_active *old,
-    uint64_t version)
-{
-	uint32_t end = stack_find(old, version);
-	struct value *items = arena_array(arena, end + 1, sizeof(*items));
-	size_t n = 0;
-
-	for (uint32_t i = 0; i < end; i++)
-		if (end < stack_length(old) || stack_at(old, i) < version)
-			items[n++] = old->rollback_stack.items[i];
-	return value_array(items, n);
-}
-
 /* Activation */
 
 enum err
@@ -130,7 +114,7 @@ activate_version(struct apply *a, const struct row_version *version,
 	    .user = value_string(a->principal), .note = wire_text(note),
 	    .kind = value_string_c(rollback ? "rollback" : "activate"),
 	    .rollback_stack = rollback ?
-		stack_after_rollback(a->arena, old, version->version) :
+		value_array(old->rollback_stack.items, stack_find(old, version->version)) :
 		stack_after_activate(a->arena, old, version->version),
 	    .staging = old->staging, .previous = wire_u64(a->arena, old->version));
 	e = row_put(a->txn, STORE_ACTIVE, &key, row, a->diag);
@@ -160,15 +144,15 @@ version_get(struct apply *a, struct str region, uint64_t version,
 }
 
 enum err
-apply_activate(struct apply *a, const struct state_command *c,
+apply_activate_bundle(struct apply *a, const struct state_command *c,
     struct value *ret)
 {
-	struct args_activate args;
+	struct args_activate_bundle args;
 	struct row_version version;
 	struct row_active old;
 	enum err e;
 
-	args_activate_read(c->args, &args);
+	args_activate_bundle_read(c->args, &args);
 	e = version_get(a, args.region, args.version, &version);
 	if (e == OK)
 		e = active_get_own(a, args.region, &old);
@@ -226,20 +210,23 @@ default_rollback_version(struct apply *a, struct str region,
 	    STR_ARG(region), (unsigned long long)active->version);
 }
 
-/* Gets an explicit rollback target, which must be on the stack or older than
- * the active version. Only old log entries use the latter, because the leader
- * checks a request with state_rollback_version(). */
+/* Gets the version that a rollback activates. See state_rollback_version(). */
 static enum err
-explicit_rollback_version(struct apply *a, struct str region,
-    const struct row_active *active, uint64_t wanted, struct row_version *ret)
+rollback_version(struct apply *a, const struct row_active *active, uint64_t wanted,
+    struct row_version *ret)
 {
-	if (wanted >= active->version &&
-	    stack_find(active, wanted) == stack_length(active))
-		return err_set(a->diag, ERR_INVAL, "version %llu is not "
-		    "earlier than %llu, which is active",
-		    (unsigned long long)wanted,
-		    (unsigned long long)active->version);
-	return version_get(a, region, wanted, ret);
+	enum err e;
+
+	if (wanted == 0)
+		return default_rollback_version(a, active->region, active, ret);
+	e = version_get(a, active->region, wanted, ret);
+	if (e != OK || stack_find(active, wanted) < stack_length(active))
+		return e;
+	return err_set(a->diag, ERR_REFUSED, "cannot roll back to bundle " STR_FMT
+	    "/%llu: it was not active before version %llu, or was itself rolled "
+	    "back; an author can use `regent bundle activate`",
+	    STR_ARG(active->region), (unsigned long long)wanted,
+	    (unsigned long long)active->version);
 }
 
 enum err
@@ -248,30 +235,20 @@ state_rollback_version(struct state_view *view, const struct row_active *active,
     struct diag *diag)
 {
 	struct apply a = { .txn = view->txn, .arena = arena, .diag = diag };
-	enum err e;
 
-	if (wanted == 0)
-		return default_rollback_version(&a, active->region, active, ret);
-	e = version_get(&a, active->region, wanted, ret);
-	if (e != OK || stack_find(active, wanted) < stack_length(active))
-		return e;
-	return err_set(diag, ERR_REFUSED, "cannot roll back to bundle " STR_FMT
-	    "/%llu: it was not active before version %llu, or was itself rolled "
-	    "back; an author can use `regent bundle activate`",
-	    STR_ARG(active->region), (unsigned long long)wanted,
-	    (unsigned long long)active->version);
+	return rollback_version(&a, active, wanted, ret);
 }
 
 enum err
-apply_rollback(struct apply *a, const struct state_command *c,
+apply_rollback_bundle(struct apply *a, const struct state_command *c,
     struct value *ret)
 {
-	struct args_rollback args;
+	struct args_rollback_bundle args;
 	struct row_version version;
 	struct row_active old;
 	enum err e;
 
-	args_rollback_read(c->args, &args);
+	args_rollback_bundle_read(c->args, &args);
 	e = active_get_own(a, args.region, &old);
 	if (e != OK)
 		return e;
@@ -283,9 +260,7 @@ apply_rollback(struct apply *a, const struct state_command *c,
 	 * anything yet. */
 	if (args.version == 0 && state_rollout_in_progress(&old.rollout))
 		return stop_rollout(a, &old, args.note, ret);
-	e = args.version == 0 ?
-	    default_rollback_version(a, args.region, &old, &version) :
-	    explicit_rollback_version(a, args.region, &old, args.version, &version);
+	e = rollback_version(a, &old, args.version, &version);
 	if (e != OK)
 		return e;
 	if (state_rollout_is_watching(&old.rollout) &&
@@ -297,7 +272,7 @@ apply_rollback(struct apply *a, const struct state_command *c,
 		    "/%llu: it failed its rollout; choose another with --version",
 		    STR_ARG(args.region), (unsigned long long)version.version);
 	e = activate_version(a, &version, &old, true, args.note, ret);
-	if (e != OK || !args.restore)
+	if (e != OK)
 		return e;
 	return capacity_restore(a, &(struct undone_change){ args.region,
 	    old.rollout.phase == ROW_DONE ? old.rollout.activation : old.activation,
@@ -379,7 +354,7 @@ versions_prune(struct apply *a, struct str region, uint64_t newest)
 }
 
 static struct value
-version_row(struct apply *a, const struct args_put_bundle *args,
+version_row(struct apply *a, const struct args_push_bundle *args,
     uint64_t version)
 {
 	return ROW_WRITE(a->arena, version,
@@ -394,10 +369,10 @@ version_row(struct apply *a, const struct args_put_bundle *args,
 }
 
 enum err
-apply_put_bundle(struct apply *a, const struct state_command *c,
+apply_push_bundle(struct apply *a, const struct state_command *c,
     struct value *ret)
 {
-	struct args_put_bundle args;
+	struct args_push_bundle args;
 	struct row_version version = { 0 };
 	struct row_active old;
 	struct row_document pull;
@@ -406,7 +381,7 @@ apply_put_bundle(struct apply *a, const struct state_command *c,
 	uint64_t removed;
 	enum err e;
 
-	args_put_bundle_read(c->args, &args);
+	args_push_bundle_read(c->args, &args);
 	e = version_before(a, args.region, UINT64_MAX, &version);
 	if (e == OK || e == ERR_NOTFOUND)
 		e = stream_version(a, args.region, &removed);

@@ -75,16 +75,16 @@ bundle_source_delete(struct apply *a, struct str region)
 
 /* Records the active bundle's digest, so that the first poll does not push it again. */
 enum err
-apply_pull_bundle(struct apply *a, const struct state_command *c,
+apply_set_bundle_source(struct apply *a, const struct state_command *c,
     struct value *ret)
 {
-	struct args_pull_bundle args;
+	struct args_set_bundle_source args;
 	struct row_document existing;
 	struct row_active active;
 	struct value pull;
 	enum err e;
 
-	args_pull_bundle_read(c->args, &args);
+	args_set_bundle_source_read(c->args, &args);
 	e = source_find(a, args.region, &existing);
 	if (e == ERR_NOTFOUND)
 		e = quota_check_insert(a, STORE_SOURCE, STATE_REGIONS_MAX,
@@ -106,14 +106,14 @@ apply_pull_bundle(struct apply *a, const struct state_command *c,
 }
 
 enum err
-apply_stop_bundle(struct apply *a, const struct state_command *c,
+apply_delete_bundle_source(struct apply *a, const struct state_command *c,
     struct value *ret)
 {
-	struct args_stop_bundle args;
+	struct args_delete_bundle_source args;
 	struct row_document existing;
 	enum err e;
 
-	args_stop_bundle_read(c->args, &args);
+	args_delete_bundle_source_read(c->args, &args);
 	e = source_find(a, args.region, &existing);
 	if (e != OK)
 		return e == ERR_NOTFOUND ? no_source_error(a, args.region) : e;
@@ -124,16 +124,16 @@ apply_stop_bundle(struct apply *a, const struct state_command *c,
 }
 
 enum err
-apply_note_bundle(struct apply *a, const struct state_command *c,
+apply_record_bundle_error(struct apply *a, const struct state_command *c,
     struct value *ret)
 {
-	struct args_note_bundle args;
+	struct args_record_bundle_error args;
 	struct value error = VALUE_NIL;
 	struct row_document existing;
 	enum err e;
 
 	UNUSED(ret);
-	args_note_bundle_read(c->args, &args);
+	args_record_bundle_error_read(c->args, &args);
 	e = bundle_source_get(a, args.region, args.source_revision, &existing);
 	if (e != OK)
 		return e;

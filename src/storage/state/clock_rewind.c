@@ -9,7 +9,7 @@
 /* Shifts every future time in `v`. Times are Unix nanoseconds, and no other
  * number in a row is that large. */
 static struct value
-shift_times(struct apply *a, const struct args_rewind *r, struct value v)
+shift_times(struct apply *a, const struct args_rewind_clock *r, struct value v)
 {
 	struct value_pair *pairs;
 	struct value *items;
@@ -36,7 +36,7 @@ shift_times(struct apply *a, const struct args_rewind *r, struct value v)
 
 /* Shifts an override only if it was set while the clock was ahead. */
 static struct value
-shift_override(struct apply *a, const struct args_rewind *r,
+shift_override(struct apply *a, const struct args_rewind_clock *r,
     const struct row_override *override)
 {
 	return override->time > r->to ? shift_times(a, r, override->raw) :
@@ -45,13 +45,13 @@ shift_override(struct apply *a, const struct args_rewind *r,
 
 /* Returns the shifted time, or undefined (no change) if it is not in the future. */
 static struct value
-shift_time(const struct args_rewind *r, int64_t at)
+shift_time(const struct args_rewind_clock *r, int64_t at)
 {
 	return at > r->to ? value_int(at - r->by_ns) : VALUE_UNDEF;
 }
 
 static struct value
-shift_target(struct apply *a, const struct args_rewind *r, struct value row)
+shift_target(struct apply *a, const struct args_rewind_clock *r, struct value row)
 {
 	struct row_target target;
 
@@ -64,7 +64,7 @@ shift_target(struct apply *a, const struct args_rewind *r, struct value row)
 }
 
 static struct value
-shift_circuit(struct apply *a, const struct args_rewind *r, struct value row)
+shift_circuit(struct apply *a, const struct args_rewind_clock *r, struct value row)
 {
 	struct row_circuit circuit;
 
@@ -109,7 +109,7 @@ update_put(struct apply *a, enum store_table table, const struct row_update *upd
 }
 
 static enum err
-table_rewind(struct apply *a, enum store_table table, const struct args_rewind *r)
+table_rewind(struct apply *a, enum store_table table, const struct args_rewind_clock *r)
 {
 	VEC(struct row_update) rows = { 0 };
 	struct store_cursor *cursor;
@@ -142,7 +142,7 @@ table_rewind(struct apply *a, enum store_table table, const struct args_rewind *
 }
 
 static enum err
-stops_rewind(struct apply *a, const struct args_rewind *r)
+stops_rewind(struct apply *a, const struct args_rewind_clock *r)
 {
 	struct value rows, result;
 	enum err e = stop_list(a->txn, STR(""), a->arena, &rows, a->diag);
@@ -158,13 +158,13 @@ stops_rewind(struct apply *a, const struct args_rewind *r)
 }
 
 enum err
-apply_rewind(struct apply *a, const struct state_command *c, struct value *ret)
+apply_rewind_clock(struct apply *a, const struct state_command *c, struct value *ret)
 {
-	struct args_rewind r;
+	struct args_rewind_clock r;
 	enum err e;
 
 	UNUSED(ret);
-	args_rewind_read(c->args, &r);
+	args_rewind_clock_read(c->args, &r);
 	e = table_rewind(a, STORE_TARGET, &r);
 	if (e == OK)
 		e = table_rewind(a, STORE_CIRCUIT, &r);

@@ -5,21 +5,15 @@
  *            quota (8) | command count (4) | (length (4) | command)... | zeros
  *
  * Numbers are big-endian and maps are canonical MessagePack. An entry is padded
- * to a multiple of eight bytes, as the log requires.
- *
- * Each entry uses the lowest format that can express its commands, so that
- * older members can apply it during a rolling upgrade. */
+ * to a multiple of eight bytes, as the log requires. */
 #include <assert.h>
 #include <stdio.h>
 
-#include "api/row/call_settings.h"
-#include "api/row/scaling_spec.h"
 #include "base/resource_limits.h"
 #include "storage/state/args.h"
 #include "storage/state/internal.h"
 
 enum {
-	SINCE_FIRST = 1,
 	COMMAND_HEADER = 5,
 	CLIENT_MAX = STATE_NAME_MAX,
 	PRINCIPAL_MAX = 128,
@@ -67,161 +61,6 @@ static const struct {
 #undef ARG
 #undef END
 };
-
-/* The entry format that introduced each command. */
-static const unsigned char introduced_in[STATE__COMMAND_COUNT] = {
-	[STATE_RESTORE] = STATE_ENTRY_RESTORE,
-	[STATE_PUT_REVOCATION] = STATE_ENTRY_SECURITY,
-	[STATE_DELETE_REVOCATION] = STATE_ENTRY_SECURITY,
-	[STATE_ROLLBACK_DATA] = STATE_ENTRY_ROLLOUT_VERDICTS,
-	[STATE_APPROVE_DATA] = STATE_ENTRY_ROLLOUT_VERDICTS,
-	[STATE_REJECT_DATA] = STATE_ENTRY_ROLLOUT_VERDICTS,
-	[STATE_PUT_TOKEN] = STATE_ENTRY_TOKEN,
-	[STATE_USE_TOKEN] = STATE_ENTRY_TOKEN,
-	[STATE_PULL_BUNDLE] = STATE_ENTRY_PULL,
-	[STATE_STOP_BUNDLE] = STATE_ENTRY_PULL,
-	[STATE_NOTE_BUNDLE] = STATE_ENTRY_PULL,
-	[STATE_START_ROLLOUT] = STATE_ENTRY_ROLLOUT,
-	[STATE_TURN_ROLLOUT] = STATE_ENTRY_ROLLOUT,
-	[STATE_NOTE_ROLLOUT] = STATE_ENTRY_ROLLOUT,
-	[STATE_SET_REGION] = STATE_ENTRY_ROLLOUT_VERDICTS,
-	[STATE_APPROVE_ROLLOUT] = STATE_ENTRY_ROLLOUT_VERDICTS,
-	[STATE_PROMOTE_ROLLOUT] = STATE_ENTRY_ROLLOUT_VERDICTS,
-	[STATE_PUT_RECEIVER] = STATE_ENTRY_NOTIFICATIONS,
-	[STATE_DELETE_RECEIVER] = STATE_ENTRY_NOTIFICATIONS,
-	[STATE_NOTE_RECEIVER] = STATE_ENTRY_NOTIFICATIONS,
-	[STATE_RECOVER] = STATE_ENTRY_RECOVER,
-};
-
-enum { LEGACY_CHUNKS_MAX = 256 }; /* chunk limit before STATE_ENTRY_RESTORE */
-
-static bool
-has_revocation_args(const struct state_command *c)
-{
-	struct args_delete_agent agent = { .revoke = false };
-	struct args_restore restore = { .check_revoked = false };
-
-	if (c->kind == STATE_DELETE_AGENT)
-		args_delete_agent_read(c->args, &agent);
-	if (c->kind == STATE_RESTORE)
-		args_restore_read(c->args, &restore);
-	return agent.revoke || restore.check_revoked;
-}
-
-static bool
-has_baseline(const struct args_decide *decide)
-{
-	struct args_decision row;
-
-	for (uint32_t i = 0; i < decide->rows.len; i++) {
-		args_decision_read(decide->rows.items[i], &row);
-		if (row.baseline.p != NULL)
-			return true;
-	}
-	return false;
-}
-
-/* Returns true if the command distinguishes agents of different regions. */
-static bool
-has_regional_agent(const struct state_command *c)
-{
-	struct args_common common;
-
-	args_common_read(c->args, &common);
-	return value_defined(common.shared_id) ||
-	    (c->kind == STATE_DELETE_AGENT && common.region.p != NULL);
-}
-
-static bool
-has_call_policy(const struct state_command *c)
-{
-	struct args_put_circuit put;
-
-	args_put_circuit_read(c->args, &put);
-	return c->kind == STATE_PUT_CIRCUIT && (call_settings_in_spec(put.spec) ||
-	    value_object_find(put.spec, "strategy") != NULL ||
-	    value_object_find(put.spec, "error_percent") != NULL);
-}
-
-static bool
-has_histogram(const struct state_command *c)
-{
-	struct args_put_target put;
-
-	args_put_target_read(c->args, &put);
-	return c->kind == STATE_PUT_TARGET && value_object_find(put.spec, "histogram") != NULL;
-}
-
-static bool
-has_kubernetes_spec(const struct state_command *c)
-{
-	struct args_put_target put; /* A circuit has the same arguments. */
-	struct args_pin_target pin;
-
-	args_put_target_read(c->args, &put);
-	args_pin_target_read(c->args, &pin);
-	return value_defined(pin.allow_zero) || value_defined(put.yield_name);
-}
-
-unsigned
-state_command_format(const struct state_command *c)
-{
-	struct args_put_chunk chunk;
-	struct args_put_bundle bundle;
-	struct args_decide decide;
-	struct args_common common;
-
-	args_common_read(c->args, &common);
-	if (introduced_in[c->kind] >= STATE_ENTRY_NOTIFICATIONS || has_histogram(c))
-		return MAX(introduced_in[c->kind], (unsigned)STATE_ENTRY_NOTIFICATIONS);
-	if (rollout_has_verdict_args(c) || value_defined(common.review))
-		return STATE_ENTRY_ROLLOUT_VERDICTS;
-	if (has_call_policy(c))
-		return STATE_ENTRY_CALL_POLICY;
-	if (has_kubernetes_spec(c) || value_defined(common.managed_by) ||
-	    (common.key.p != NULL && value_defined(common.force)))
-		return STATE_ENTRY_KUBERNETES;
-	if (common.namespace.p != NULL || common.regional)
-		return STATE_ENTRY_SECURITY;
-	if ((c->kind == STATE_GRANT || c->kind == STATE_REVOKE) &&
-	    state_principal_is_oidc(common.principal))
-		return STATE_ENTRY_SECURITY;
-	if (has_regional_agent(c))
-		return STATE_ENTRY_SECURITY;
-	if (c->kind == STATE_DECIDE) {
-		args_decide_read(c->args, &decide);
-		if (value_defined(decide.rollups))
-			return STATE_ENTRY_KUBERNETES;
-		if (value_defined(decide.forecasts))
-			return STATE_ENTRY_FORECAST;
-		if (has_baseline(&decide))
-			return STATE_ENTRY_BASELINE;
-		if (value_defined(decide.recorded_inputs) ||
-		    value_defined(decide.checkpoints))
-			return STATE_ENTRY_RECORDED_INPUTS;
-	}
-	if (has_revocation_args(c))
-		return STATE_ENTRY_SECURITY;
-	if (c->kind == STATE_PUT_CHUNK) {
-		args_put_chunk_read(c->args, &chunk);
-		if (chunk.chunk >= LEGACY_CHUNKS_MAX)
-			return STATE_ENTRY_RESTORE;
-	}
-	if (c->kind == STATE_PUT_BUNDLE) {
-		args_put_bundle_read(c->args, &bundle);
-		if (value_defined(bundle.rules))
-			return STATE_ENTRY_ROLLOUT;
-		if (bundle.source_revision != UINT64_MAX)
-			return STATE_ENTRY_PULL;
-	}
-	return state_command_min_format(c->kind);
-}
-
-unsigned
-state_command_min_format(enum state_command_kind kind)
-{
-	return MAX(introduced_in[kind], (unsigned char)SINCE_FIRST);
-}
 
 const char *
 state_command_name(enum state_command_kind kind)
@@ -361,17 +200,17 @@ check_source(struct str url, uint64_t ns, struct diag *diag)
 static enum err
 check_pull(const struct state_command *c, struct diag *diag)
 {
-	struct args_pull_data document;
-	struct args_pull_bundle bundle;
+	struct args_set_data_source document;
+	struct args_set_bundle_source bundle;
 	enum err e;
 
-	if (c->kind == STATE_PULL_BUNDLE) {
-		args_pull_bundle_read(c->args, &bundle);
+	if (c->kind == STATE_SET_BUNDLE_SOURCE) {
+		args_set_bundle_source_read(c->args, &bundle);
 		e = check_source(bundle.url, bundle.every_ns, diag);
 		return e == OK ? state_name_check(bundle.region, "region",
 		    true, diag) : e;
 	}
-	args_pull_data_read(c->args, &document);
+	args_set_data_source_read(c->args, &document);
 	e = check_source(document.url, document.every_ns, diag);
 	return e == OK ?
 	    check_document_path(document.region, document.path, diag) :
@@ -396,9 +235,9 @@ check_document(struct value value, struct diag *diag)
 static enum err
 check_bundle(struct value value, struct diag *diag)
 {
-	struct args_put_bundle args;
+	struct args_push_bundle args;
 
-	args_put_bundle_read(value, &args);
+	args_push_bundle_read(value, &args);
 	if (args.size == 0 || args.size > STATE_BUNDLE_MAX)
 		return err_set(diag, ERR_LIMIT, "a bundle must have 1 to %d bytes",
 		    STATE_BUNDLE_MAX);
@@ -453,10 +292,10 @@ check_override_duration(struct value args, uint64_t ns, struct diag *diag)
 static enum err
 check_pin(struct value value, struct diag *diag)
 {
-	struct args_pin_target args;
+	struct args_override_target args;
 	struct raw_numbers raw;
 
-	args_pin_target_read(value, &args);
+	args_override_target_read(value, &args);
 	raw_numbers_read(value, &raw);
 	if (is_present(raw.replicas) && args.replicas > UINT32_MAX)
 		return err_set(diag, ERR_INVAL,
@@ -467,9 +306,9 @@ check_pin(struct value value, struct diag *diag)
 static enum err
 check_force(struct value value, struct diag *diag)
 {
-	struct args_force_circuit args;
+	struct args_override_circuit args;
 
-	args_force_circuit_read(value, &args);
+	args_override_circuit_read(value, &args);
 	if (!str_eq_c(args.state, "open") && !str_eq_c(args.state, "closed"))
 		return err_set(diag, ERR_INVAL,
 		    "a circuit can only be forced open or closed");
@@ -479,9 +318,9 @@ check_force(struct value value, struct diag *diag)
 static enum err
 check_lease(struct value value, struct diag *diag)
 {
-	struct args_lease_target args;
+	struct args_grant_lease args;
 
-	args_lease_target_read(value, &args);
+	args_grant_lease_read(value, &args);
 	if (args.hold_ms > STATE_LEASE_MS_MAX)
 		return err_set(diag, ERR_INVAL,
 		    "hold_ms: at most %d are allowed", STATE_LEASE_MS_MAX);
@@ -491,9 +330,9 @@ check_lease(struct value value, struct diag *diag)
 static enum err
 check_rewind(struct value value, struct diag *diag)
 {
-	struct args_rewind args;
+	struct args_rewind_clock args;
 
-	args_rewind_read(value, &args);
+	args_rewind_clock_read(value, &args);
 	if (args.to > 0 && args.by_ns > 0)
 		return OK;
 	return err_set(diag, ERR_INVAL, "rewind: both times must be above 0");
@@ -502,9 +341,9 @@ check_rewind(struct value value, struct diag *diag)
 static enum err
 check_restore(struct value value, struct diag *diag)
 {
-	struct args_restore args;
+	struct args_restore_backup args;
 
-	args_restore_read(value, &args);
+	args_restore_backup_read(value, &args);
 	if (args.size == 0 || args.size > STATE_BACKUP_MAX)
 		return err_set(diag, ERR_LIMIT, "a backup must have 1 to %d bytes",
 		    STATE_BACKUP_MAX);
@@ -515,16 +354,16 @@ static enum err
 check_grant(const struct state_command *c, const struct args_common *common,
     struct diag *diag)
 {
-	struct args_grant args;
+	struct args_grant_role args;
 	enum err e = state_principal_check(common->principal, diag);
 	int known;
 
-	args_grant_read(c->args, &args);
+	args_grant_role_read(c->args, &args);
 	if (e == OK && common->region.p != NULL)
 		e = state_name_check(common->region, "region", true, diag);
 	if (e == OK && common->namespace.p != NULL)
 		e = state_name_check(common->namespace, "namespace", false, diag);
-	if (e != OK || c->kind == STATE_REVOKE ||
+	if (e != OK || c->kind == STATE_REVOKE_ROLE ||
 	    row_enum_parse(ROW_ENUM_role, args.role, &known))
 		return e;
 	return err_set(diag, ERR_INVAL, "role: expected viewer, operator, "
@@ -538,10 +377,10 @@ check_key(struct value value, struct diag *diag)
 {
 	static const char *const algs[] = { "RS256", "RS384", "RS512", "PS256",
 		"PS384", "PS512", "ES256", "ES384", "ES512", "EdDSA" };
-	struct args_put_key args;
+	struct args_add_signing_key args;
 	bool known = false;
 
-	args_put_key_read(value, &args);
+	args_add_signing_key_read(value, &args);
 	for (size_t i = 0; i < ARRAY_LEN(algs); i++)
 		known |= str_eq_c(args.alg, algs[i]);
 	if (!known)
@@ -577,19 +416,19 @@ static enum err
 check_token(const struct state_command *c, const struct args_common *common,
     struct diag *diag)
 {
-	struct args_put_token put = { .for_ns = 1 };
-	struct args_use_token use;
+	struct args_create_join_token put = { .for_ns = 1 };
+	struct args_use_join_token use;
 	enum err e = state_name_check(common->agent, "agent id", false, diag);
 
 	if (e == OK)
 		e = state_name_check(common->region, "region", false, diag);
 	if (e != OK)
 		return e;
-	args_use_token_read(c->args, &use);
-	if (c->kind == STATE_PUT_TOKEN)
-		args_put_token_read(c->args, &put);
+	args_use_join_token_read(c->args, &use);
+	if (c->kind == STATE_CREATE_JOIN_TOKEN)
+		args_create_join_token_read(c->args, &put);
 	if (!is_digest(use.proof) ||
-	    (c->kind == STATE_USE_TOKEN && !is_digest(use.used)))
+	    (c->kind == STATE_USE_JOIN_TOKEN && !is_digest(use.used)))
 		return err_set(diag, ERR_INVAL, "proof and used must have %d "
 		    "hexadecimal digits", DIGEST_HEX);
 	if (put.for_ns == 0 || put.for_ns > STATE_TOKEN_MAX_S *
@@ -608,6 +447,19 @@ check_agent(const struct args_common *common, struct diag *diag)
 	    state_name_check(common->region, "region", false, diag) : e;
 }
 
+static enum err
+check_comparison(struct value value, struct diag *diag)
+{
+	struct args_record_comparison args;
+
+	args_record_comparison_read(value, &args);
+	for (uint32_t i = 0; args.canary.tag == VALUE_ARRAY && i < args.canary.len; i++)
+		if (i == STATE_CANARY_MAX || args.canary.items[i].tag != VALUE_STRING)
+			return err_set(diag, ERR_INVAL,
+			    "canary: expected at most %d keys", STATE_CANARY_MAX);
+	return state_name_check(args.region, "region", true, diag);
+}
+
 /* Checks the constraints that command.def cannot express. */
 static enum err
 check_semantics(const struct state_command *c, const struct args_common *common,
@@ -618,61 +470,64 @@ check_semantics(const struct state_command *c, const struct args_common *common,
 	switch (c->kind) {
 	case STATE_PUT_CHUNK:
 		return check_chunk(c, diag);
-	case STATE_PUT_BUNDLE:
+	case STATE_PUSH_BUNDLE:
 		return check_bundle(c->args, diag);
-	case STATE_ACTIVATE: case STATE_ROLLBACK: case STATE_DELETE_BUNDLE:
-	case STATE_STOP_BUNDLE: case STATE_NOTE_BUNDLE:
-	case STATE_TURN_ROLLOUT: case STATE_NOTE_ROLLOUT:
+	case STATE_ACTIVATE_BUNDLE: case STATE_ROLLBACK_BUNDLE: case STATE_DELETE_BUNDLE:
+	case STATE_DELETE_BUNDLE_SOURCE: case STATE_RECORD_BUNDLE_ERROR:
+	case STATE_PAUSE_ROLLOUT: case STATE_RESUME_ROLLOUT: case STATE_ABORT_ROLLOUT:
+	case STATE_RECORD_VERDICT:
 		return state_name_check(common->region, "region", true, diag);
+	case STATE_RECORD_COMPARISON:
+		return check_comparison(c->args, diag);
 	case STATE_DELETE_REGION: case STATE_APPROVE_ROLLOUT: case STATE_PROMOTE_ROLLOUT:
 	case STATE_SET_REGION: case STATE_START_ROLLOUT: /* rollouts are per region */
 		return state_name_check(common->region, "region", false, diag);
 	case STATE_DELETE_AGENT:
 		return state_name_check(common->agent, "agent id", false, diag);
-	case STATE_PIN_TARGET: case STATE_LEASE_TARGET: case STATE_PUT_TARGET:
-	case STATE_DELETE_TARGET: case STATE_RELEASE_TARGET: case STATE_DONE_TARGET:
-		if (c->kind == STATE_PIN_TARGET)
+	case STATE_OVERRIDE_TARGET: case STATE_GRANT_LEASE: case STATE_PUT_TARGET:
+	case STATE_DELETE_TARGET: case STATE_RELEASE_TARGET: case STATE_RECORD_ACTUATION:
+		if (c->kind == STATE_OVERRIDE_TARGET)
 			e = check_pin(c->args, diag);
-		if (c->kind == STATE_LEASE_TARGET)
+		if (c->kind == STATE_GRANT_LEASE)
 			e = check_lease(c->args, diag);
 		return e == OK ? command_key_check(c, ROW_TARGET, diag) : e;
-	case STATE_FORCE_CIRCUIT:
+	case STATE_OVERRIDE_CIRCUIT:
 	case STATE_PUT_CIRCUIT:
 	case STATE_DELETE_CIRCUIT:
 	case STATE_RELEASE_CIRCUIT:
-		if (c->kind == STATE_FORCE_CIRCUIT)
+		if (c->kind == STATE_OVERRIDE_CIRCUIT)
 			e = check_force(c->args, diag);
 		return e == OK ? command_key_check(c, ROW_CIRCUIT, diag) : e;
 	case STATE_PUT_DATA:
 		return check_document(c->args, diag);
-	case STATE_PULL_DATA: case STATE_PULL_BUNDLE:
+	case STATE_SET_DATA_SOURCE: case STATE_SET_BUNDLE_SOURCE:
 		return check_pull(c, diag);
-	case STATE_DELETE_DATA: case STATE_NOTE_PULL:
+	case STATE_DELETE_DATA: case STATE_RECORD_DATA_ERROR:
 	case STATE_ROLLBACK_DATA: case STATE_APPROVE_DATA: case STATE_REJECT_DATA:
 		return check_document_path(common->region, common->path, diag);
 	case STATE_DECIDE:
 		return check_rows(c->args, diag);
 	case STATE_REGISTER_AGENT:
 		return check_agent(common, diag);
-	case STATE_PUT_KEY: case STATE_DELETE_KEY:
-		if (c->kind == STATE_PUT_KEY)
+	case STATE_ADD_SIGNING_KEY: case STATE_DELETE_SIGNING_KEY:
+		if (c->kind == STATE_ADD_SIGNING_KEY)
 			e = check_key(c->args, diag);
 		return e == OK ? check_key_name(common, diag) : e;
-	case STATE_PUT_REVOCATION: case STATE_DELETE_REVOCATION:
+	case STATE_REVOKE_CERTIFICATE: case STATE_DELETE_REVOCATION:
 		return revocation_check(common->key, diag);
-	case STATE_PUT_RECEIVER: case STATE_DELETE_RECEIVER: case STATE_NOTE_RECEIVER:
+	case STATE_ADD_RECEIVER: case STATE_DELETE_RECEIVER: case STATE_RECORD_DELIVERY:
 		return receiver_check(c->args, diag);
-	case STATE_PUT_TOKEN: case STATE_USE_TOKEN:
+	case STATE_CREATE_JOIN_TOKEN: case STATE_USE_JOIN_TOKEN:
 		return check_token(c, common, diag);
-	case STATE_GRANT: case STATE_REVOKE:
+	case STATE_GRANT_ROLE: case STATE_REVOKE_ROLE:
 		return check_grant(c, common, diag);
-	case STATE_AUDIT:
+	case STATE_RECORD_EVENT:
 		return state_name_check(common->event, "event", false, diag);
-	case STATE_REWIND:
+	case STATE_REWIND_CLOCK:
 		return check_rewind(c->args, diag);
-	case STATE_RESTORE:
+	case STATE_RESTORE_BACKUP:
 		return check_restore(c->args, diag);
-	case STATE_RECOVER:
+	case STATE_RECOVER_CLUSTER:
 		break;
 	}
 	return OK;
@@ -687,7 +542,7 @@ check_texts(const struct args_common *common, struct diag *diag)
 		struct str text;
 	} texts[] = { { "note", common->note }, { "text", common->text },
 		{ "from", common->from }, { "program", common->program },
-		{ "error", common->error } };
+		{ "error", common->error }, { "approve", common->approve } };
 
 	for (size_t i = 0; i < ARRAY_LEN(texts); i++)
 		if (texts[i].text.len > STATE_NOTE_MAX)
@@ -734,8 +589,6 @@ check_command(const struct state_command *c, struct diag *diag)
 	args_common_read(c->args, &common);
 	e = check_texts(&common, diag);
 	if (e == OK)
-		e = rollout_check_args(c, diag);
-	if (e == OK)
 		e = check_manager(common.managed_by, diag);
 	return e == OK ? check_semantics(c, &common, diag) : e;
 }
@@ -748,7 +601,7 @@ args_max(enum state_command_kind kind)
 {
 	if (kind == STATE_REGISTER_AGENT)
 		return LIMIT_ENROLLMENT_BYTES; /* any agent can send it */
-	return kind == STATE_DECIDE || kind == STATE_NOTE_RECEIVER ? STATE_COMMAND_MAX :
+	return kind == STATE_DECIDE || kind == STATE_RECORD_DELIVERY ? STATE_COMMAND_MAX :
 	    STATE_ARGS_MAX;
 }
 
@@ -780,7 +633,6 @@ state_command_encode(const struct state_command *c, struct buf *out,
     struct diag *diag)
 {
 	struct value_pair pairs[9] = { { value_string_c("a"), c->args } };
-	unsigned char format;
 	size_t begin = out->len, n = 1, len;
 	enum err e = check_command(c, diag);
 
@@ -797,9 +649,7 @@ state_command_encode(const struct state_command *c, struct buf *out,
 		pairs[n].key = value_string(STR("n"));
 		pairs[n++].val = value_int((int64_t)(c->seq & INT64_MAX));
 	}
-	format = (unsigned char)state_command_format(c);
-	if (c->audit_retention_s != 0) {
-		format = MAX(format, (unsigned char)STATE_ENTRY_SECURITY);
+	if (commands[c->kind].audited) {
 		pairs[n].key = value_string(STR("ar"));
 		pairs[n++].val = value_int((int64_t)c->audit_retention_s);
 		pairs[n].key = value_string(STR("ae"));
@@ -809,7 +659,7 @@ state_command_encode(const struct state_command *c, struct buf *out,
 		pairs[n++] = (struct value_pair){ value_string_c("ns"), value_bool(c->namespaced) };
 	}
 	buf_add(out, "\0\0\0\0\0", COMMAND_HEADER);
-	out->data[begin] = (char)format;
+	out->data[begin] = (char)state_command_format(c);
 	value_to_msgpack(value_object_from(pairs, n), out);
 	len = out->len - begin - COMMAND_HEADER;
 	if (len > args_max(c->kind)) {
@@ -847,10 +697,10 @@ state_command_decode(struct arena *arena, struct str bytes,
 
 	if (rest.len < COMMAND_HEADER)
 		return err_set(diag, ERR_INVAL, "command is truncated");
-	if ((unsigned char)rest.p[0] > STATE_ENTRY_FORMAT)
+	if ((unsigned char)rest.p[0] > state_entry_format())
 		return err_set(diag, ERR_VERSION,
-		    "command has format %u, but this version supports up to %d",
-		    (unsigned char)rest.p[0], STATE_ENTRY_FORMAT);
+		    "command has format %u, but this version supports up to %u",
+		    (unsigned char)rest.p[0], state_entry_format());
 	rest = str_from(rest.p + 1, rest.len - 1);
 	(void)store_key_read_u32(&rest, &len);
 	if (len > rest.len)
@@ -905,8 +755,7 @@ state_batch_finish(struct state_batch *batch, int64_t now_ns,
 	size_t begin = entry->len;
 	size_t len = STATE_ENTRY_HEADER + batch->bytes.len;
 
-	buf_add_byte(entry,
-	    (char)MAX(batch->format, (unsigned char)STATE_ENTRY_COMMON));
+	buf_add_byte(entry, (char)MAX(batch->format, (unsigned char)1));
 	buf_add_u32(entry, (uint32_t)len);
 	buf_add_u64(entry, (uint64_t)now_ns);
 	buf_add_u64(entry, quota_bytes);
@@ -945,15 +794,10 @@ entry_read(struct str bytes, struct entry *ret, struct diag *diag)
 
 	if (bytes.len == 0)
 		return bad_length(diag);
-	if ((unsigned char)bytes.p[0] < STATE_ENTRY_OLDEST ||
-	    (unsigned char)bytes.p[0] > STATE_ENTRY_FORMAT)
-		return err_set(diag, ERR_VERSION,
-		    "a committed entry has format %u, but this version "
-		    "supports %d to %d: %s version wrote it",
-		    (unsigned char)bytes.p[0], STATE_ENTRY_OLDEST,
-		    STATE_ENTRY_FORMAT,
-		    (unsigned char)bytes.p[0] > STATE_ENTRY_FORMAT ? "a newer" :
-								     "an old");
+	if ((unsigned char)bytes.p[0] > state_entry_format())
+		return err_set(diag, ERR_VERSION, "a committed entry has format %u, but this "
+		    "version supports up to %u: a newer version wrote it",
+		    (unsigned char)bytes.p[0], state_entry_format());
 	rest = str_from(rest.p + 1, rest.len - 1);
 	if (!store_key_read_u32(&rest, &len) || len < STATE_ENTRY_HEADER ||
 	    len > bytes.len || bytes.len - len >= 8 ||

@@ -95,14 +95,6 @@ data_check_new(struct apply *a, struct str region, struct str path)
 	return quota_check(a);
 }
 
-static struct value
-document_result(struct apply *a, const struct document *d)
-{
-	return ROW_WRITE(a->arena, result, .region = value_string(d->region),
-	    .path = value_string(d->path),
-	    .revision = wire_u64(a->arena, a->revision));
-}
-
 static enum err
 document_put(struct apply *a, const struct document *d, struct value row,
     struct value *ret)
@@ -115,7 +107,8 @@ document_put(struct apply *a, const struct document *d, struct value row,
 	e = row_put(a->txn, STORE_DATA, &d->key, row, a->diag);
 	if (e == OK) {
 		a->changed = true;
-		*ret = document_result(a, d);
+		*ret = ROW_WRITE(a->arena, result, .region = value_string(d->region),
+		    .path = value_string(d->path), .revision = wire_u64(a->arena, a->revision));
 	}
 	return e;
 }
@@ -151,20 +144,12 @@ source_changed_error(struct apply *a)
 	    "the document's source was changed or removed");
 }
 
-/* Returns null, which removes the field, for an absent string. */
-static struct value
-text_or_none(struct str text)
-{
-	return text.p == NULL ? VALUE_NIL : value_string(text);
-}
-
 /* A manual put removes the document's source. */
 enum err
 apply_put_data(struct apply *a, const struct state_command *c,
     struct value *ret)
 {
 	struct args_put_data args;
-	struct row_document after;
 	struct document d;
 	bool pulled;
 	enum err e;
@@ -178,55 +163,20 @@ apply_put_data(struct apply *a, const struct state_command *c,
 		e = data_check_new(a, d.region, d.path);
 	if (e == OK)
 		e = blob_check(a, args.sha256, args.size);
-	if (e == OK && value_defined(args.review))
-		return data_add_version(a, c, ret);
-	if (e == OK)
-		e = stream_ensure(a, d.region);
-	if (e != OK)
-		return e;
-	row_document_read(ROW_REWRITE(a->arena, d.row, document,
-	    .sha256 = value_string(args.sha256),
-	    .size = wire_u64(a->arena, args.size),
-	    .user = value_string(a->principal), .time = value_int(a->time),
-	    .note = text_or_none(args.note),
-	    .from = text_or_none(args.from),
-	    .source = pulled ? VALUE_UNDEF : VALUE_NIL,
-	    .error = VALUE_NIL), &after);
-	*ret = document_result(a, &d);
-	return data_replace(a, &d.current, &after);
-}
-
-enum err
-apply_delete_data(struct apply *a, const struct state_command *c,
-    struct value *ret)
-{
-	struct args_delete_data args;
-	struct document d;
-	enum err e;
-
-	args_delete_data_read(c->args, &args);
-	if (value_defined(args.review))
-		return data_add_version(a, c, ret);
-	e = document_get(a, args.region, args.path, &d);
-	if (e != OK)
-		return e;
-	if (!value_defined(d.row))
-		return data_not_found(a, d.region, d.path);
-	*ret = document_result(a, &d);
-	return data_replace(a, &d.current, &(struct row_document){ .sha256 = STR("") });
+	return e == OK ? data_add_version(a, c, ret) : e;
 }
 
 /* An existing document stays until the first fetch succeeds. */
 enum err
-apply_pull_data(struct apply *a, const struct state_command *c,
+apply_set_data_source(struct apply *a, const struct state_command *c,
     struct value *ret)
 {
-	struct args_pull_data args;
+	struct args_set_data_source args;
 	struct document d;
 	struct value pull;
 	enum err e;
 
-	args_pull_data_read(c->args, &args);
+	args_set_data_source_read(c->args, &args);
 	e = document_get(a, args.region, args.path, &d);
 	if (e == OK && !value_defined(d.row))
 		e = data_check_new(a, d.region, d.path);
@@ -243,15 +193,15 @@ apply_pull_data(struct apply *a, const struct state_command *c,
 }
 
 enum err
-apply_note_pull(struct apply *a, const struct state_command *c,
+apply_record_data_error(struct apply *a, const struct state_command *c,
     struct value *ret)
 {
-	struct args_note_pull args;
+	struct args_record_data_error args;
 	struct value error = VALUE_NIL;
 	struct document d;
 	enum err e;
 
-	args_note_pull_read(c->args, &args);
+	args_record_data_error_read(c->args, &args);
 	e = document_get(a, args.region, args.path, &d);
 	if (e != OK)
 		return e;

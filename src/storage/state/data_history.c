@@ -70,23 +70,11 @@ add_version(struct edit *d, struct data_version version)
 static void
 edit_init(struct edit *d, struct arena *arena, struct value row, struct value history)
 {
-	const struct row_document *old = &d->before;
-	const struct data_version *active;
-
 	*d = (struct edit){ .arena = arena, .row = row, .stored = history };
 	row_document_read(row, &d->before);
-	held_change_read(old->held, &d->held);
+	held_change_read(d->before.held, &d->held);
 	data_history_read(history, &d->history);
 	d->n = data_versions_read(history, d->versions);
-	active = find_version(d, d->history.version);
-	if (str_eq(active == NULL ? STR("") : active->sha256, old->sha256))
-		return;
-	/* The content was written by a command without a review. */
-	d->history.version = add_version(d, (struct data_version){ .sha256 = old->sha256,
-	    .size = old->size, .status = STR("applied"), .polled = old->source.known,
-	    .user = old->user, .time = old->time, .note = old->note,
-	    .from = old->from })->version;
-	d->history.time = old->time;
 }
 
 static void

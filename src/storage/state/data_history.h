@@ -67,8 +67,8 @@ struct str data_fetched_sha256(const struct row_document *document);
 MUST_CHECK enum err state_held_changes(struct state_view *view, struct arena *arena,
     struct value *ret, struct diag *diag);
 
-/* Gets the history row of the document "REGION/PATH". A document from before versions
- * existed gets a first one. Returns ERR_NOTFOUND if the path is unknown. */
+/* Gets the history row of the document "REGION/PATH". It is empty before a source has
+ * delivered. Returns ERR_NOTFOUND if the path is unknown. */
 MUST_CHECK enum err state_data_history(struct state_view *view, struct str key,
     struct arena *arena, struct value *ret, struct diag *diag);
 

@@ -39,14 +39,12 @@ MUST_CHECK enum err entry_next(struct entry *entry, struct str *ret_command,
 
 /* Counters */
 
-/* Counters are stored in one row that every entry updates. Add new ones at the
- * end; older rows read them as 0. */
+/* Counters are stored in one row that every entry updates. */
 enum counter {
 	COUNTER_REVISION,
 	COUNTER_TIMELINE,
 	COUNTER_TIME,
-	COUNTER_AUDIT_FIRST, /* audit entries are numbered [first, next) */
-	COUNTER_AUDIT_NEXT,
+	COUNTER_AUDIT_NEXT, /* number of the next audit entry */
 	COUNTER_DEDUP_FIRST,
 	COUNTER_DEDUP_NEXT,
 	COUNTER_DECISIONS,
@@ -126,7 +124,7 @@ struct change { /* a changed object, for the change feed */
  * entry, so the state does not depend on which entries share a transaction. */
 struct audit_ledger {
 	bool loaded;
-	uint64_t retention_s; /* 0 before retention is enabled */
+	uint64_t retention_s; /* from the current command; not stored */
 	uint64_t uptime_ms;
 	uint64_t bytes; /* of all accounts */
 	unsigned char sum[SHA256_SIZE]; /* of the hashes of all stored records */
@@ -207,14 +205,10 @@ MUST_CHECK enum err version_get(struct apply *a, struct str region,
 MUST_CHECK enum err activate_version(struct apply *a,
     const struct row_version *version, const struct row_active *old, bool rollback,
     struct str note, struct value *ret);
-/* Starts a rollout of `version`. `c` is a put_bundle or start_rollout command. */
+/* Starts a rollout of `version`. `c` is a push_bundle or start_rollout command. */
 MUST_CHECK enum err begin_rollout(struct apply *a,
     const struct row_version *version, const struct row_active *old,
     const struct state_command *c, struct value *ret);
-/* Returns true if a bundle or rollout command needs STATE_ENTRY_ROLLOUT_VERDICTS. */
-bool rollout_has_verdict_args(const struct state_command *c);
-/* Validates the arguments that need that format. */
-MUST_CHECK enum err rollout_check_args(const struct state_command *c, struct diag *diag);
 /* A change that is being undone. */
 struct undone_change {
 	struct str region; /* or "*" */
@@ -256,18 +250,14 @@ MUST_CHECK enum err quota_check_insert(struct apply *a, enum store_table table,
 
 /* The result of a search for a registration or join token. */
 struct agent_row {
-	struct store_key key; /* the ID alone if there is no row */
+	struct store_key key;
 	struct value row; /* undefined if there is none */
-	bool in_other_region; /* another region has a row with this ID */
 };
 /* Searches STORE_AGENT or STORE_TOKEN, and always fills `found`. An empty `region`
  * matches all. Returns ERR_NOTFOUND, or ERR_CONFLICT if several rows match. */
 MUST_CHECK enum err agent_row_find(struct store_txn *txn, enum store_table table,
     struct str region, struct str id, struct arena *arena, struct agent_row *found,
     struct diag *diag);
-/* Gets the key of the agent's row, or the key that a new row would have. */
-MUST_CHECK enum err agent_row_key(struct apply *a, enum store_table table,
-    struct str region, struct str id, bool shared_id, struct store_key *ret);
 /* Returns true if space is so low that history rows are evicted early. */
 bool quota_is_critical(const struct apply *a);
 
@@ -279,24 +269,25 @@ MUST_CHECK enum err revision_check(struct apply *a,
 /* A command handler. It may set `*ret`, which is initially undefined, on success. */
 typedef enum err command_fn(struct apply *a, const struct state_command *c,
     struct value *ret);
-command_fn apply_put_chunk, apply_put_bundle, apply_activate, apply_rollback;
+command_fn apply_put_chunk, apply_push_bundle, apply_activate_bundle, apply_rollback_bundle;
 command_fn apply_put_target, apply_delete_target;
-command_fn apply_pin_target, apply_release_target;
+command_fn apply_override_target, apply_release_target;
 command_fn apply_put_circuit, apply_delete_circuit;
-command_fn apply_force_circuit, apply_release_circuit;
-command_fn apply_put_data, apply_delete_data, apply_pull_data;
-command_fn apply_note_pull, apply_rollback_data, apply_resolve_data;
-command_fn apply_pull_bundle, apply_stop_bundle, apply_note_bundle;
-command_fn apply_start_rollout, apply_turn_rollout, apply_note_rollout;
+command_fn apply_override_circuit, apply_release_circuit;
+command_fn apply_put_data, apply_set_data_source;
+command_fn apply_record_data_error, apply_rollback_data, apply_resolve_data;
+command_fn apply_set_bundle_source, apply_delete_bundle_source, apply_record_bundle_error;
+command_fn apply_start_rollout, apply_record_verdict, apply_record_comparison;
+command_fn apply_pause_rollout, apply_abort_rollout;
 command_fn apply_approve_rollout, apply_set_region;
 command_fn apply_decide, apply_register_agent;
 command_fn apply_delete_bundle, apply_delete_region, apply_delete_agent;
-command_fn apply_lease_target, apply_done_target;
-command_fn apply_rewind, apply_restore, apply_recover;
-command_fn apply_grant, apply_revoke, apply_put_key, apply_delete_key;
-command_fn apply_put_revocation, apply_delete_revocation;
-command_fn apply_put_token, apply_use_token;
-command_fn apply_put_receiver, apply_delete_receiver, apply_note_receiver;
+command_fn apply_grant_lease, apply_record_actuation;
+command_fn apply_rewind_clock, apply_restore_backup, apply_recover_cluster;
+command_fn apply_grant_role, apply_revoke_role, apply_add_signing_key, apply_delete_signing_key;
+command_fn apply_revoke_certificate, apply_delete_revocation;
+command_fn apply_create_join_token, apply_use_join_token;
+command_fn apply_add_receiver, apply_delete_receiver, apply_record_delivery;
 
 /* Returns true if the override is in effect at `tick`. */
 bool override_in_effect(const struct row_override *override, int64_t tick);
@@ -358,7 +349,7 @@ MUST_CHECK enum err data_check_new(struct apply *a, struct str region, struct st
  * without content, source and held version is deleted. */
 MUST_CHECK enum err data_replace(struct apply *a, const struct row_document *before,
     const struct row_document *after);
-/* Completes a put_data or delete_data that has a review. */
+/* Applies delete_data, and completes put_data. */
 command_fn data_add_version;
 /* Adds or drops the references of a history row to its blobs. */
 MUST_CHECK enum err data_history_ref(struct apply *a, struct value history, bool add);

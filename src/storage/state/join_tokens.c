@@ -41,50 +41,19 @@ reserve_token(struct apply *a)
 	    "limit of %d unexpired tokens reached", STATE_TOKENS_MAX);
 }
 
-/* Without `shared_id`, the token would replace that of another region. */
-static enum err
-check_region(struct apply *a, const struct args_put_token *args,
-    const struct store_key *key, struct value existing)
-{
-	struct row_token token;
-	struct row_agent agent;
-	struct value row;
-	enum err e = row_get(a->txn, STORE_AGENT, key, a->arena, &row, a->diag);
-
-	if (e != OK && e != ERR_NOTFOUND)
-		return e;
-	row_agent_read(e == OK ? row : VALUE_UNDEF, &agent);
-	row_token_read(existing, &token);
-	if ((agent.known && !str_eq(agent.region, args->region)) ||
-	    (token.known && token.until > a->time &&
-	    !str_eq(token.region, args->region)))
-		return err_set(a->diag, ERR_REFUSED, STR_FMT " is an agent of "
-		    "region " STR_FMT, STR_ARG(args->agent),
-		    STR_ARG(agent.known ? agent.region : token.region));
-	return OK;
-}
-
 enum err
-apply_put_token(struct apply *a, const struct state_command *c,
+apply_create_join_token(struct apply *a, const struct state_command *c,
     struct value *ret)
 {
-	struct args_put_token args;
+	struct args_create_join_token args;
 	struct store_key key;
 	struct value row = VALUE_UNDEF;
-	bool is_new;
 	enum err e;
 
-	args_put_token_read(c->args, &args);
-	e = agent_row_key(a, STORE_TOKEN, args.region, args.agent,
-	    value_defined(args.shared_id), &key);
-	if (e != OK)
-		return e;
+	args_create_join_token_read(c->args, &args);
+	key = key_from_pair(args.agent, args.region);
 	e = row_get(a->txn, STORE_TOKEN, &key, a->arena, &row, a->diag);
-	is_new = e == ERR_NOTFOUND;
-	if (e == OK || is_new)
-		e = value_defined(args.shared_id) ? OK :
-		    check_region(a, &args, &key, is_new ? VALUE_UNDEF : row);
-	if (e == OK && is_new)
+	if (e == ERR_NOTFOUND)
 		e = reserve_token(a);
 	if (e != OK)
 		return e;
@@ -104,25 +73,22 @@ apply_put_token(struct apply *a, const struct state_command *c,
 }
 
 enum err
-apply_use_token(struct apply *a, const struct state_command *c,
+apply_use_join_token(struct apply *a, const struct state_command *c,
     struct value *ret)
 {
-	struct args_use_token args;
+	struct args_use_join_token args;
 	struct row_token token;
 	struct store_key key;
 	struct value row;
 	enum err e;
 
-	args_use_token_read(c->args, &args);
-	e = agent_row_key(a, STORE_TOKEN, args.region, args.agent, false, &key);
-	if (e != OK)
-		return e;
+	args_use_join_token_read(c->args, &args);
+	key = key_from_pair(args.agent, args.region);
 	e = row_get(a->txn, STORE_TOKEN, &key, a->arena, &row, a->diag);
 	if (e != OK && e != ERR_NOTFOUND)
 		return e;
 	row_token_read(e == OK ? row : VALUE_UNDEF, &token);
-	if (!str_eq(token.proof, args.proof) ||
-	    !str_eq(token.region, args.region))
+	if (!str_eq(token.proof, args.proof))
 		return err_set(a->diag, ERR_DENIED, "there is no such token");
 	/* A token created while the clock was ahead would otherwise outlive its
 	 * lifetime. */

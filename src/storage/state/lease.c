@@ -66,10 +66,10 @@ leased_put(struct apply *a, const struct leased_target *l, struct value row,
 }
 
 enum err
-apply_lease_target(struct apply *a, const struct state_command *c,
+apply_grant_lease(struct apply *a, const struct state_command *c,
     struct value *ret)
 {
-	struct args_lease_target args;
+	struct args_grant_lease args;
 	struct value row = VALUE_UNDEF, revision, lease;
 	struct row_agent agent;
 	struct store_key agent_key;
@@ -77,13 +77,12 @@ apply_lease_target(struct apply *a, const struct state_command *c,
 	struct leased_target l;
 	enum err e;
 
-	args_lease_target_read(c->args, &args);
+	args_grant_lease_read(c->args, &args);
 	e = leased_get(a, args.key, args.token, &l);
 	if (e != OK)
 		return e;
-	e = agent_row_key(a, STORE_AGENT, l.parts.region, args.agent, false, &agent_key);
-	if (e == OK)
-		e = row_get(a->txn, STORE_AGENT, &agent_key, a->arena, &row, a->diag);
+	agent_key = key_from_pair(args.agent, l.parts.region);
+	e = row_get(a->txn, STORE_AGENT, &agent_key, a->arena, &row, a->diag);
 	if (e == ERR_NOTFOUND)
 		return err_set(a->diag, e, "the agent is not registered");
 	if (e != OK)
@@ -127,15 +126,15 @@ reissue_lost_action(struct apply *a, const struct leased_target *l,
 }
 
 enum err
-apply_done_target(struct apply *a, const struct state_command *c,
+apply_record_actuation(struct apply *a, const struct state_command *c,
     struct value *ret)
 {
-	struct args_done_target args;
+	struct args_record_actuation args;
 	const struct row_lease *lease;
 	struct leased_target l;
 	enum err e;
 
-	args_done_target_read(c->args, &args);
+	args_record_actuation_read(c->args, &args);
 	e = leased_get(a, args.key, args.token, &l);
 	if (e != OK)
 		return e;

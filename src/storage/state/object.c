@@ -437,10 +437,10 @@ apply_delete_target(struct apply *a, const struct state_command *c,
 
 /* The override takes effect immediately rather than at the next tick. */
 enum err
-apply_pin_target(struct apply *a, const struct state_command *c,
+apply_override_target(struct apply *a, const struct state_command *c,
     struct value *ret)
 {
-	struct args_pin_target args;
+	struct args_override_target args;
 	const struct row_target_spec *spec;
 	uint64_t replicas;
 	struct value hold;
@@ -448,7 +448,7 @@ apply_pin_target(struct apply *a, const struct state_command *c,
 	bool set, unbounded;
 	enum err e;
 
-	args_pin_target_read(c->args, &args);
+	args_override_target_read(c->args, &args);
 	if (stop_is_key(args.key))
 		return stop_put(a, args.key, new_override(a, args.for_ns, args.note), ret);
 	e = object_get(a, args.key, ROW_TARGET, &o);
@@ -461,8 +461,7 @@ apply_pin_target(struct apply *a, const struct state_command *c,
 		return paused_by_spec(a, &o);
 	set = args.replicas != UINT64_MAX;
 	replicas = set ? args.replicas : o.target.desired;
-	unbounded = replicas == 0 &&
-	    (args.allow_zero.tag == VALUE_TRUE || o.target.override.unbounded);
+	unbounded = replicas == 0 && (set || o.target.override.unbounded);
 	if (!unbounded && replicas != clamp(replicas, spec))
 		return err_set(a->diag, ERR_REFUSED, "%llu is outside of the "
 		    "target's bounds, %llu to %llu", (unsigned long long)replicas,
@@ -559,16 +558,16 @@ apply_delete_circuit(struct apply *a, const struct state_command *c,
 }
 
 enum err
-apply_force_circuit(struct apply *a, const struct state_command *c,
+apply_override_circuit(struct apply *a, const struct state_command *c,
     struct value *ret)
 {
-	struct args_force_circuit args;
+	struct args_override_circuit args;
 	struct value hold;
 	enum row_mode mode;
 	struct object o;
 	enum err e;
 
-	args_force_circuit_read(c->args, &args);
+	args_override_circuit_read(c->args, &args);
 	if (stop_is_key(args.key))
 		return stop_put(a, args.key, new_override(a, args.for_ns, args.note), ret);
 	e = object_get(a, args.key, ROW_CIRCUIT, &o);
@@ -720,21 +719,15 @@ apply_register_agent(struct apply *a, const struct state_command *c,
 
 	UNUSED(ret);
 	args_register_agent_read(c->args, &args);
-	e = agent_row_key(a, STORE_AGENT, args.region, args.agent,
-	    value_defined(args.shared_id), &key);
-	if (e == OK)
-		e = row_get(a->txn, STORE_AGENT, &key, a->arena, &previous, a->diag);
+	key = key_from_pair(args.agent, args.region);
+	e = row_get(a->txn, STORE_AGENT, &key, a->arena, &previous, a->diag);
 	if (e == ERR_NOTFOUND)
 		e = quota_check_insert(a, STORE_AGENT, STATE_AGENTS_MAX, "agents");
 	if (e != OK)
 		return e;
 	row_agent_read(previous, &old);
 	revision = old.known ? wire_u64(a->arena, old.revision) : VALUE_UNDEF;
-	row = !value_defined(args.shared_id) ? c->args : ROW_WRITE(a->arena, agent,
-	    .agent = value_string(args.agent), .region = value_string(args.region),
-	    .program = wire_text(args.program), .labels = args.labels,
-	    .actuates = args.actuates);
-	row = ROW_REWRITE(a->arena, row, agent,
+	row = ROW_REWRITE(a->arena, c->args, agent,
 	    .first = value_int(old.known ? old.first : a->time),
 	    .last = old.known ? value_int(old.last) : VALUE_UNDEF,
 	    .revision = revision);

@@ -52,34 +52,34 @@ command_subject(struct apply *a, const struct state_command *c,
 	switch (c->kind) {
 	case STATE_PUT_TARGET:
 	case STATE_DELETE_TARGET:
-	case STATE_PIN_TARGET:
+	case STATE_OVERRIDE_TARGET:
 	case STATE_RELEASE_TARGET:
 		return object_subject(a, ROW_TARGET, common->key);
 	case STATE_PUT_CIRCUIT:
 	case STATE_DELETE_CIRCUIT:
-	case STATE_FORCE_CIRCUIT:
+	case STATE_OVERRIDE_CIRCUIT:
 	case STATE_RELEASE_CIRCUIT:
 		return object_subject(a, ROW_CIRCUIT, common->key);
 	case STATE_PUT_DATA:
 	case STATE_DELETE_DATA:
-	case STATE_PULL_DATA:
+	case STATE_SET_DATA_SOURCE:
 	case STATE_ROLLBACK_DATA:
 	case STATE_APPROVE_DATA:
 	case STATE_REJECT_DATA:
 		return pair_subject(a, STORE_DATA, common->region,
 		    common->path);
-	case STATE_GRANT:
-	case STATE_REVOKE:
+	case STATE_GRANT_ROLE:
+	case STATE_REVOKE_ROLE:
 		return grant_subject(a, common);
-	case STATE_PUT_KEY:
-	case STATE_DELETE_KEY:
+	case STATE_ADD_SIGNING_KEY:
+	case STATE_DELETE_SIGNING_KEY:
 		return pair_subject(a, STORE_KEY, common->region, common->name);
 	case STATE_DELETE_AGENT:
 		return (struct subject){ STORE_AGENT, key_from_text(common->agent),
 			arena_printf(a->arena, "agent " STR_FMT,
 			STR_ARG(common->agent)) };
-	case STATE_PULL_BUNDLE:
-	case STATE_STOP_BUNDLE:
+	case STATE_SET_BUNDLE_SOURCE:
+	case STATE_DELETE_BUNDLE_SOURCE:
 		return (struct subject){ STORE_SOURCE,
 			key_from_text(common->region),
 			arena_printf(a->arena,

@@ -87,9 +87,11 @@ table_key(enum state_table table, struct str text, struct store_key *ret,
 		*ret = (struct store_key){ 0 };
 		store_key_add_u64(ret, number);
 		return OK;
-	case STATE_TABLE_ACTIVE:
 	case STATE_TABLE_AGENT:
 	case STATE_TABLE_TOKEN:
+		*ret = key_from_pair(region_key_name(text), region_key_region(text));
+		return OK;
+	case STATE_TABLE_ACTIVE:
 	case STATE_TABLE_REGION:
 	case STATE_TABLE_PULL:
 		*ret = key_from_text(text);

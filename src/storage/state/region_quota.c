@@ -26,13 +26,13 @@ static const struct resource {
 	RESOURCE(PUT_TARGET, TARGET, true, STATE_TARGETS_MAX, "targets"),
 	RESOURCE(PUT_CIRCUIT, CIRCUIT, true, STATE_CIRCUITS_MAX, "circuits"),
 	RESOURCE(PUT_DATA, DATA, true, STATE_DATA_DOCS_MAX, "documents"),
-	RESOURCE(PULL_DATA, DATA, true, STATE_DATA_DOCS_MAX, "documents"),
+	RESOURCE(SET_DATA_SOURCE, DATA, true, STATE_DATA_DOCS_MAX, "documents"),
 	RESOURCE(ROLLBACK_DATA, DATA, true, STATE_DATA_DOCS_MAX, "documents"),
-	RESOURCE(PUT_KEY, KEY, true, STATE_KEYS_MAX, "signing keys"),
-	RESOURCE(PUT_RECEIVER, RECEIVER, true, RECEIVERS_MAX, "receivers"),
+	RESOURCE(ADD_SIGNING_KEY, KEY, true, STATE_KEYS_MAX, "signing keys"),
+	RESOURCE(ADD_RECEIVER, RECEIVER, true, RECEIVERS_MAX, "receivers"),
 	RESOURCE(REGISTER_AGENT, AGENT, false, STATE_AGENTS_MAX, "agents"),
-	RESOURCE(PUT_TOKEN, TOKEN, false, STATE_TOKENS_MAX, "join tokens"),
-	RESOURCE(GRANT, GRANT, false, STATE_GRANTS_MAX, "role bindings"),
+	RESOURCE(CREATE_JOIN_TOKEN, TOKEN, false, STATE_TOKENS_MAX, "join tokens"),
+	RESOURCE(GRANT_ROLE, GRANT, false, STATE_GRANTS_MAX, "role bindings"),
 #undef RESOURCE
 };
 
@@ -423,8 +423,6 @@ region_quota_check(struct region_quota *quota, struct state_view *view,
 	*reservation = (struct quota_reservation){ .held = true, .table = resource->table,
 		.rows = !value_defined(old), .bytes = size };
 	memcpy(reservation->region, c.region.p, c.region.len);
-	if (name_is_valid(NAME_ID, args.agent))
-		memcpy(reservation->agent, args.agent.p, args.agent.len);
 	LIST_INSERT_HEAD(&quota->reservations, reservation, link);
 	return OK;
 }
@@ -486,16 +484,4 @@ quota_reservation_release(struct quota_reservation *reservation)
 	if (reservation->held)
 		LIST_REMOVE(reservation, link);
 	reservation->held = false;
-}
-
-bool
-region_quota_id_is_reserved(const struct region_quota *quota, struct str region,
-    struct str agent)
-{
-	const struct quota_reservation *r;
-
-	LIST_FOREACH(r, &quota->reservations, link)
-		if (str_eq_c(agent, r->agent) && !str_eq_c(region, r->region))
-			return true;
-	return false;
 }

@@ -22,7 +22,6 @@ struct quota_reservation {
 	LIST_ENTRY(quota_reservation) link;
 	bool held;
 	char region[STATE_NAME_MAX + 1];
-	char agent[STATE_NAME_MAX + 1]; /* of a registration or join token */
 	enum state_table table;
 	uint64_t rows, bytes;
 };
@@ -56,7 +55,3 @@ uint64_t region_quota_find_reached(struct state_view *view, struct value regions
 
 /* Ends a reservation, if it is held, once its command has been applied or has failed. */
 void quota_reservation_release(struct quota_reservation *reservation);
-
-/* Returns true if another region than `region` has a reservation for the agent ID. */
-bool region_quota_id_is_reserved(const struct region_quota *quota, struct str region,
-    struct str agent);

@@ -11,7 +11,7 @@
  * 4. Revisions, the timeline, permit generations and bundle versions only
  *    increase. The new timeline makes agents fetch a snapshot. Another cluster
  *    skips the revisions that followed the backup, as a recovery does.
- * 5. The deny list is merged. With `check_revoked`, a role that this cluster has
+ * 5. The deny list is merged. A role that this cluster has
  *    since revoked or lowered stays so, as an exception to rule 1.
  * 6. Emergency stops are merged, because a restore is often part of an incident. */
 #include "api/row/stop.h"
@@ -344,22 +344,16 @@ put_active(struct restore *r, const struct backup_row *row, struct value value)
 }
 
 static enum err
-put_agent(struct restore *r, const struct backup_row *row, struct value value)
+put_agent(struct restore *r, const struct backup_row *row)
 {
 	struct store_key key = { 0 };
-	struct row_agent agent;
-	struct agent_row found;
 	struct str known;
 	enum err e;
 
-	row_agent_read(value, &agent);
 	store_key_add_bytes(&key, row->key.p, row->key.len);
 	e = store_get(r->a->txn, STORE_AGENT, &key, &known, r->a->diag);
-	if (e == ERR_NOTFOUND) /* The agent may be registered under its other key. */
-		e = agent_row_find(r->a->txn, STORE_AGENT, agent.region, agent.agent,
-		    r->a->arena, &found, r->a->diag);
 	if (e != ERR_NOTFOUND || r->n_agents >= STATE_AGENTS_MAX)
-		return e == ERR_NOTFOUND || e == ERR_CONFLICT ? OK : e;
+		return e == ERR_NOTFOUND ? OK : e;
 	r->n_agents++;
 	return copy_row(r, row);
 }
@@ -458,7 +452,7 @@ put_row(struct restore *r, const struct backup_row *row, struct value value)
 	case STORE_CIRCUIT:
 		return object_restore(r->a, ROW_CIRCUIT, value);
 	case STORE_AGENT:
-		return put_agent(r, row, value);
+		return put_agent(r, row);
 	default:
 		return copy_row(r, row);
 	}
@@ -692,18 +686,18 @@ advance_counters(struct restore *r)
 }
 
 enum err
-apply_restore(struct apply *a, const struct state_command *c, struct value *ret)
+apply_restore_backup(struct apply *a, const struct state_command *c, struct value *ret)
 {
 	struct restore r = { .a = a, .arena = arena_new(), .results = a->arena };
-	struct args_restore args;
+	struct args_restore_backup args;
 	struct buf file = { 0 };
 	enum err e;
 
-	args_restore_read(c->args, &args);
+	args_restore_backup_read(c->args, &args);
 	e = restore_read(&r, args.sha256, args.size, &file);
 	if (e == OK)
 		e = find_descent(&r);
-	if (e == OK && args.check_revoked)
+	if (e == OK)
 		e = check_revoked(&r, args.restore_roles);
 	if (e != OK)
 		goto out;

@@ -86,7 +86,7 @@ is_token_of(void *data, struct str key, struct str bytes, bool *ret_delete)
 }
 
 static enum err
-add(struct apply *a, const struct args_put_revocation *args, struct value *ret)
+add(struct apply *a, const struct args_revoke_certificate *args, struct value *ret)
 {
 	struct store_key key = key_from_revocation(args->key);
 	struct str region = revocation_region(args->key);
@@ -125,7 +125,7 @@ add(struct apply *a, const struct args_put_revocation *args, struct value *ret)
 enum err
 revocation_add_agent(struct apply *a, const struct row_agent *agent, struct str note)
 {
-	const struct args_put_revocation args = { .note = note,
+	const struct args_revoke_certificate args = { .note = note,
 		.key = str_from_c(agent_subject(a, agent->region, agent->agent)) };
 	struct value row;
 
@@ -134,12 +134,12 @@ revocation_add_agent(struct apply *a, const struct row_agent *agent, struct str 
 }
 
 enum err
-apply_put_revocation(struct apply *a, const struct state_command *c,
+apply_revoke_certificate(struct apply *a, const struct state_command *c,
     struct value *ret)
 {
-	struct args_put_revocation args;
+	struct args_revoke_certificate args;
 
-	args_put_revocation_read(c->args, &args);
+	args_revoke_certificate_read(c->args, &args);
 	return add(a, &args, ret);
 }
 

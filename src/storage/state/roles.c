@@ -61,14 +61,14 @@ key_from_grant(struct str user, struct str region, struct str space)
 /* Commands */
 
 enum err
-apply_grant(struct apply *a, const struct state_command *c, struct value *ret)
+apply_grant_role(struct apply *a, const struct state_command *c, struct value *ret)
 {
-	struct args_grant args;
+	struct args_grant_role args;
 	struct store_key key;
 	struct value row;
 	enum err e;
 
-	args_grant_read(c->args, &args);
+	args_grant_role_read(c->args, &args);
 	key = key_from_grant(args.principal, args.region, args.namespace);
 	e = row_get(a->txn, STORE_GRANT, &key, a->arena, &row, a->diag);
 	if (e == ERR_NOTFOUND)
@@ -104,14 +104,14 @@ is_in_namespace(void *data, struct str key, struct str bytes, bool *ret_delete)
 
 /* Revokes the user's roles. An absent region or namespace matches all. */
 enum err
-apply_revoke(struct apply *a, const struct state_command *c, struct value *ret)
+apply_revoke_role(struct apply *a, const struct state_command *c, struct value *ret)
 {
 	struct store_key prefix = { 0 };
-	struct args_revoke args;
+	struct args_revoke_role args;
 	size_t n;
 	enum err e;
 
-	args_revoke_read(c->args, &args);
+	args_revoke_role_read(c->args, &args);
 	store_key_add_str(&prefix, args.principal);
 	if (args.region.p != NULL)
 		store_key_add_str(&prefix, args.region);

@@ -8,72 +8,13 @@
  * failed step, only a user who gives a note can advance the rollout.
  *
  * A promoted version is watched for a while, and a failure then reactivates the
- * baseline. Verdicts, the watch and the restoring of capacity apply only to a
- * rollout that has a baseline, which older log entries do not record. */
+ * baseline. */
 #include "storage/state/args.h"
 #include "storage/state/internal.h"
 
 enum { WATCH_S_MAX = 30 * 24 * 3600 };
 
-/* Arguments */
-
-bool
-rollout_has_verdict_args(const struct state_command *c)
-{
-	struct args_start_rollout start; /* also reads put_bundle and activate */
-	struct args_turn_rollout turn; /* also reads note_rollout */
-	struct args_rollback rollback;
-
-	switch (c->kind) {
-	case STATE_PUT_BUNDLE: case STATE_ACTIVATE: case STATE_START_ROLLOUT:
-		args_start_rollout_read(c->args, &start);
-		return start.judged || start.approve.p != NULL || start.text.p != NULL ||
-		    value_defined(start.staging);
-	case STATE_TURN_ROLLOUT: case STATE_NOTE_ROLLOUT:
-		args_turn_rollout_read(c->args, &turn);
-		return turn.verdict.p != NULL || value_defined(turn.canary) || turn.version != 0;
-	case STATE_ROLLBACK:
-		args_rollback_read(c->args, &rollback);
-		return rollback.restore;
-	default:
-		return false;
-	}
-}
-
-enum err
-rollout_check_args(const struct state_command *c, struct diag *diag)
-{
-	struct args_start_rollout start;
-	struct args_turn_rollout turn;
-	int verdict;
-
-	if (!rollout_has_verdict_args(c))
-		return OK;
-	args_start_rollout_read(c->args, &start);
-	args_turn_rollout_read(c->args, &turn);
-	if (start.approve.len > STATE_NOTE_MAX)
-		return err_set(diag, ERR_LIMIT, "approve: at most %d bytes are allowed",
-		    STATE_NOTE_MAX);
-	if (turn.verdict.p != NULL && !row_enum_parse(ROW_ENUM_verdict, turn.verdict, &verdict))
-		return err_set(diag, ERR_INVAL,
-		    "verdict: expected pending, passed, inconclusive or failed");
-	for (uint32_t i = 0; turn.canary.tag == VALUE_ARRAY && i < turn.canary.len; i++)
-		if (i == STATE_CANARY_MAX || turn.canary.items[i].tag != VALUE_STRING)
-			return err_set(diag, ERR_INVAL,
-			    "canary: expected at most %d keys", STATE_CANARY_MAX);
-	return OK;
-}
-
 /* Canary selection */
-
-uint64_t
-state_canary_position(struct str key)
-{
-	unsigned char digest[SHA256_SIZE];
-
-	sha256_bytes(key.p, key.len, digest);
-	return (uint64_t)digest[0] << 8 | digest[1];
-}
 
 bool
 state_rollout_in_progress(const struct row_rollout *rollout)
@@ -135,7 +76,6 @@ state_rollout_controls(const struct row_rollout *rollout, struct str key,
     struct value row)
 {
 	const struct row_rollout_rules *release = &rollout->rules;
-	uint64_t position;
 
 	if (!state_rollout_in_progress(rollout) || rollout->step != ROW_STEP_CANARY)
 		return false;
@@ -146,32 +86,13 @@ state_rollout_controls(const struct row_rollout *rollout, struct str key,
 		return has_labels(release->canary_labels, row);
 	if (release->canary_objects.tag == VALUE_ARRAY)
 		return false;
-	if (rollout->canary.tag == VALUE_ARRAY || rollout->baseline != 0) {
-		for (uint32_t i = 0; rollout->canary.tag == VALUE_ARRAY && i < rollout->canary.len;
-		    i++)
-			if (value_eq(rollout->canary.items[i], value_string(key)))
-				return true;
-		return false;
-	}
-	position = state_canary_position(key);
-	return position * 100 < release->canary_percent * STATE_CANARY_POSITIONS ||
-	    position + 1 == rollout->comparison.first;
+	for (uint32_t i = 0; rollout->canary.tag == VALUE_ARRAY && i < rollout->canary.len; i++)
+		if (value_eq(rollout->canary.items[i], value_string(key)))
+			return true;
+	return false;
 }
 
 /* Steps */
-
-static bool
-is_judged(const struct row_rollout *rollout)
-{
-	return rollout->baseline != 0;
-}
-
-static struct value
-verdict_value(const struct row_rollout *rollout, enum row_verdict verdict)
-{
-	return is_judged(rollout) ? row_enum_value(ROW_ENUM_verdict, (int)verdict) :
-	    VALUE_UNDEF;
-}
 
 /* Changes fields of a decoded rollout, without storing it. */
 #define ROLLOUT_UPDATE(a, row, ...) \
@@ -196,9 +117,9 @@ rollout_put(struct apply *a, const struct row_active *active,
 	struct row_rollout row;
 	enum err e = active_put(a, active, rollout);
 
-	row_rollout_read(rollout, &row);
-	if (e != ERR_LIMIT || !is_judged(&row))
+	if (e != ERR_LIMIT)
 		return e;
+	row_rollout_read(rollout, &row);
 	omitted = ROW_WRITE(a->arena, rollout_comparison,
 	    .summary = value_string_c("the evidence was too large to keep"));
 	for (uint32_t i = 0; e == ERR_LIMIT && row.completed_steps.tag == VALUE_ARRAY &&
@@ -222,8 +143,8 @@ withdraw_candidate(struct apply *a, struct str region, struct row_rollout *rollo
 	struct value sizes = VALUE_UNDEF;
 	enum err e;
 
-	if (!is_judged(rollout) || !(state_rollout_is_watching(rollout) ||
-	    (state_rollout_in_progress(rollout) && rollout->step == ROW_STEP_CANARY)))
+	if (!state_rollout_is_watching(rollout) &&
+	    !(state_rollout_in_progress(rollout) && rollout->step == ROW_STEP_CANARY))
 		return OK;
 	e = capacity_restore(a, &(struct undone_change){ region, rollout->activation,
 	    rollout->sha256, arena_printf(a->arena, "version %llu was rolled back",
@@ -256,11 +177,10 @@ finish(struct apply *a, const struct row_active *old, struct value rollout,
 	enum err e;
 
 	row_rollout_read(rollout, &row);
-	if (is_judged(&row))
-		rollout = ROW_REWRITE(a->arena, rollout, rollout,
-		    .verdict = verdict_value(&row, ROW_VERDICT_PASSED),
-		    .watch_until = row.rules.watch_s == 0 ? VALUE_NIL : value_int(a->time +
-			(int64_t)MIN(row.rules.watch_s, (uint64_t)WATCH_S_MAX) * NS_PER_S));
+	rollout = ROW_REWRITE(a->arena, rollout, rollout,
+	    .verdict = row_enum_value(ROW_ENUM_verdict, ROW_VERDICT_PASSED),
+	    .watch_until = row.rules.watch_s == 0 ? VALUE_NIL : value_int(a->time +
+		(int64_t)MIN(row.rules.watch_s, (uint64_t)WATCH_S_MAX) * NS_PER_S));
 	e = version_get(a, old->region, row.version, &version);
 	if (e == OK)
 		e = activate_version(a, &version, old, false, row.note, ret);
@@ -289,7 +209,7 @@ completed_steps(struct apply *a, const struct row_rollout *current, struct str n
 		.since = value_int(current->since), .until = value_int(a->time),
 		.comparison = current->comparison.raw,
 		.reason = row_text(current->reason),
-		.verdict = verdict_value(current, current->verdict),
+		.verdict = row_enum_value(ROW_ENUM_verdict, (int)current->verdict),
 		.user = note.len == 0 ? VALUE_UNDEF : value_string(a->principal),
 		.note = row_text(note)));
 	return value_array(steps.items, steps.n);
@@ -309,10 +229,9 @@ enter_step(struct apply *a, const struct row_active *active, struct value rollou
 	    .step = row_enum_value(ROW_ENUM_step, (int)step),
 	    .phase = row_enum_value(ROW_ENUM_phase, ROW_IN_PROGRESS),
 	    .reason = VALUE_NIL, .aborted = VALUE_NIL, .restored = VALUE_NIL,
-	    .verdict = verdict_value(&current, ROW_VERDICT_PENDING),
+	    .verdict = row_enum_value(ROW_ENUM_verdict, ROW_VERDICT_PENDING),
 	    .since = value_int(a->time),
-	    .comparison = ROW_WRITE(a->arena, rollout_comparison,
-		.first = wire_u64(a->arena, current.comparison.first)));
+	    .comparison = value_object_from(NULL, 0));
 	if (step == ROW_STEP_ALL)
 		return finish(a, active, rollout, ret);
 	e = rollout_put(a, active, rollout);
@@ -339,7 +258,7 @@ begin_rollout(struct apply *a, const struct row_version *version,
 {
 	struct value revision = wire_u64(a->arena, a->revision);
 	struct row_rollout replaced = old->rollout;
-	struct args_start_rollout args; /* put_bundle has the same names */
+	struct args_start_rollout args; /* push_bundle has the same names */
 	enum err e;
 
 	args_start_rollout_read(c->args, &args);
@@ -348,7 +267,7 @@ begin_rollout(struct apply *a, const struct row_version *version,
 		.version = wire_u64(a->arena, version->version),
 		.sha256 = value_string(version->sha256),
 		.size = wire_u64(a->arena, version->size), .rules = args.rules,
-		.baseline = args.judged ? wire_u64(a->arena, old->version) : VALUE_UNDEF,
+		.baseline = wire_u64(a->arena, old->version),
 		.approved_by = args.approve.len == 0 ? VALUE_UNDEF : value_string(a->principal),
 		.approval = row_text(args.approve),
 		.activation = revision, .revision = revision,
@@ -437,7 +356,7 @@ halt(struct apply *a, const struct row_active *old, struct str reason, struct va
 	if (watching)
 		ROLLOUT_UPDATE(a, &rollout, .watch_until = VALUE_NIL,
 		    .rolled_back = value_bool(true),
-		    .verdict = verdict_value(&rollout, ROW_VERDICT_FAILED));
+		    .verdict = row_enum_value(ROW_ENUM_verdict, ROW_VERDICT_FAILED));
 	active.rollout = rollout;
 	return set_phase(a, &active, ROW_STOPPED, reason, watching ? &unused : ret);
 }
@@ -489,47 +408,24 @@ check_unfinished(struct apply *a, struct str region, const struct row_rollout *c
 	return OK;
 }
 
-/* Checks that the candidate is the version that the user saw. 0 matches any. */
+/* Gets the active row for a user's command. Checks that the candidate is the version that
+ * the user saw, where 0 matches any. */
 static enum err
-check_version(struct apply *a, struct str region, const struct row_rollout *current,
-    uint64_t version)
+active_get_for_user(struct apply *a, struct str region, uint64_t version, struct row_active *ret)
 {
-	if (version == 0 || !current->known || version == current->version)
-		return OK;
+	enum err e = active_get_own(a, region, ret);
+
+	if (e != OK || version == 0 || !ret->rollout.known || version == ret->rollout.version)
+		return e;
 	return err_set(a->diag, ERR_CONFLICT, "region " STR_FMT " is rolling out version %llu, "
-	    "not %llu", STR_ARG(region), (unsigned long long)current->version,
+	    "not %llu", STR_ARG(region), (unsigned long long)ret->rollout.version,
 	    (unsigned long long)version);
 }
 
-/* Checks that the phase transition is allowed. */
+/* Refuses a command because the rollout has stopped, or already has the requested phase. */
 static enum err
-check_transition(struct apply *a, const struct args_turn_rollout *args,
-    const struct row_rollout *current, enum row_phase to)
+refuse_phase(struct apply *a, const struct row_rollout *current)
 {
-	bool leader = args->activation != UINT64_MAX;
-	enum err e;
-
-	/* Late evidence may advance an inconclusive step, but not a paused one. */
-	if (leader && (!is_current_step(current, args->activation, args->step) ||
-	    (args->next && current->phase == ROW_WAITING && !is_inconclusive(current))))
-		return err_set(a->diag, ERR_CONFLICT,
-		    "the rollout has changed in the meantime");
-	if (state_rollout_is_watching(current) && (leader || to == ROW_STOPPED))
-		return OK;
-	if (current->rolled_back && to == ROW_STOPPED && !current->aborted)
-		return OK;
-	if (is_inconclusive(current) && !leader && to == ROW_WAITING)
-		return OK;
-	e = check_unfinished(a, args->region, current);
-	if (e != OK)
-		return e;
-	if (args->next && !leader && args->note.len == 0)
-		return err_set(a->diag, ERR_INVAL,
-		    "a note is required to advance to the next step");
-	if (args->next ||
-	    (to != current->phase && current->phase != ROW_STOPPED) ||
-	    (to == ROW_STOPPED && !current->aborted))
-		return OK;
 	if (current->phase == ROW_STOPPED)
 		return err_set(a->diag, ERR_REFUSED,
 		    "version %llu stopped at %s: " STR_FMT
@@ -540,64 +436,93 @@ check_transition(struct apply *a, const struct args_turn_rollout *args,
 		    STR_ARG(current->reason));
 	return err_set(a->diag, ERR_REFUSED, "version %llu is already %s",
 	    (unsigned long long)current->version,
-	    row_enum_name(ROW_ENUM_phase, (int)to));
+	    row_enum_name(ROW_ENUM_phase, (int)current->phase));
 }
 
-/* Carries out a transition that has been checked. */
-static enum err
-turn(struct apply *a, const struct args_turn_rollout *args, struct row_active *active,
-    enum row_phase to, struct value *ret)
+/* Also applies resume_rollout, which has one more argument. */
+enum err
+apply_pause_rollout(struct apply *a, const struct state_command *c, struct value *ret)
 {
-	struct row_rollout *current = &active->rollout;
-	int verdict = args->next || to == ROW_STOPPED ? (int)current->verdict :
-	    ROW_VERDICT_PENDING;
+	enum row_phase to = c->kind == STATE_PAUSE_ROLLOUT ? ROW_WAITING : ROW_IN_PROGRESS;
+	struct args_resume_rollout args;
+	struct row_active active;
+	struct row_rollout *current = &active.rollout;
+	enum err e;
 
-	if (args->verdict.p != NULL) {
-		IGNORE_RESULT(row_enum_parse(ROW_ENUM_verdict, args->verdict, &verdict));
-		if (!is_judged(current))
-			ROLLOUT_UPDATE(a, current, .baseline = wire_u64(a->arena, active->version));
-		if (args->next)
-			ROLLOUT_UPDATE(a, current,
-			    .reason = args->text.len == 0 ? VALUE_NIL : value_string(args->text));
-	}
-	ROLLOUT_UPDATE(a, current, .canary = args->canary,
-	    .verdict = verdict_value(current, (enum row_verdict)verdict));
-	if (to == ROW_STOPPED && args->text.len == 0)
-		return stop_rollout(a, active, args->note, ret);
-	if (to == ROW_STOPPED || str_eq_c(args->verdict, "failed"))
-		return halt(a, active, args->text, ret);
-	if (state_rollout_is_watching(current)) {
-		ROLLOUT_UPDATE(a, current, .watch_until = VALUE_NIL);
-		return set_phase(a, active, ROW_DONE, args->text, ret);
-	}
-	if (args->next)
-		return advance(a, active, (enum row_step)(current->step + 1), args->note, ret);
-	return set_phase(a, active, to, args->text, ret);
+	args_resume_rollout_read(c->args, &args);
+	e = active_get_for_user(a, args.region, args.version, &active);
+	if (e == OK)
+		e = check_unfinished(a, args.region, current);
+	if (e != OK)
+		return e;
+	if (args.next && args.note.len == 0)
+		return err_set(a->diag, ERR_INVAL,
+		    "a note is required to advance to the next step");
+	if (args.next)
+		return advance(a, &active, (enum row_step)(current->step + 1), args.note, ret);
+	/* An inconclusive step can be paused, so that late evidence does not advance it. */
+	if (current->phase == ROW_STOPPED || (current->phase == to && !is_inconclusive(current)))
+		return refuse_phase(a, current);
+	ROLLOUT_UPDATE(a, current,
+	    .verdict = row_enum_value(ROW_ENUM_verdict, ROW_VERDICT_PENDING));
+	return set_phase(a, &active, to, STR(""), ret);
+}
+
+/* After an automatic stop or rollback, an abort only acknowledges it. */
+enum err
+apply_abort_rollout(struct apply *a, const struct state_command *c, struct value *ret)
+{
+	struct args_abort_rollout args;
+	struct row_active active;
+	const struct row_rollout *current = &active.rollout;
+	enum err e;
+
+	args_abort_rollout_read(c->args, &args);
+	e = active_get_for_user(a, args.region, args.version, &active);
+	if (e == OK && !state_rollout_is_watching(current) &&
+	    (!current->rolled_back || current->aborted))
+		e = check_unfinished(a, args.region, current);
+	if (e != OK)
+		return e;
+	return current->aborted ? refuse_phase(a, current) :
+	    stop_rollout(a, &active, args.note, ret);
 }
 
 enum err
-apply_turn_rollout(struct apply *a, const struct state_command *c,
-    struct value *ret)
+apply_record_verdict(struct apply *a, const struct state_command *c, struct value *ret)
 {
-	struct args_turn_rollout args;
+	struct args_record_verdict args;
 	struct row_active active;
-	int to = ROW_IN_PROGRESS;
+	struct row_rollout *current = &active.rollout;
+	int to, verdict;
 	enum err e;
 
-	args_turn_rollout_read(c->args, &args);
+	args_record_verdict_read(c->args, &args);
 	e = active_get_own(a, args.region, &active);
-	if (e == OK &&
-	    (!row_enum_parse(ROW_ENUM_phase, args.to, &to) ||
-		(to == ROW_DONE && !state_rollout_is_watching(&active.rollout)) ||
-		(args.next && to != ROW_IN_PROGRESS)))
-		e = err_set(a->diag, ERR_INVAL,
-		    "the phase must be in_progress, waiting or stopped");
-	if (e == OK)
-		e = check_version(a, args.region, &active.rollout, args.version);
-	if (e == OK)
-		e = check_transition(a, &args, &active.rollout,
-		    (enum row_phase)to);
-	return e == OK ? turn(a, &args, &active, (enum row_phase)to, ret) : e;
+	if (e != OK)
+		return e;
+	if (!row_enum_parse(ROW_ENUM_verdict, args.verdict, &verdict) ||
+	    !row_enum_parse(ROW_ENUM_phase, args.to, &to) ||
+	    (to == ROW_DONE && !state_rollout_is_watching(current)))
+		return err_set(a->diag, ERR_INVAL, "the verdict or the phase is invalid");
+	/* Late evidence may advance an inconclusive step, but not a paused one. */
+	if (!is_current_step(current, args.activation, args.step) ||
+	    (current->phase == ROW_WAITING && to != ROW_STOPPED &&
+	    !(to == ROW_IN_PROGRESS && is_inconclusive(current))))
+		return err_set(a->diag, ERR_CONFLICT,
+		    "the rollout has changed in the meantime");
+	ROLLOUT_UPDATE(a, current, .verdict = value_string(args.verdict));
+	if (to == ROW_STOPPED)
+		return halt(a, &active, args.text, ret);
+	if (state_rollout_is_watching(current)) {
+		ROLLOUT_UPDATE(a, current, .watch_until = VALUE_NIL);
+		return set_phase(a, &active, ROW_DONE, args.text, ret);
+	}
+	if (to == ROW_WAITING)
+		return set_phase(a, &active, ROW_WAITING, args.text, ret);
+	ROLLOUT_UPDATE(a, current,
+	    .reason = args.text.len == 0 ? VALUE_NIL : value_string(args.text));
+	return advance(a, &active, (enum row_step)(current->step + 1), STR(""), ret);
 }
 
 /* Also applies promote_rollout, which has the same arguments. */
@@ -613,16 +538,14 @@ apply_approve_rollout(struct apply *a, const struct state_command *c, struct val
 	args_approve_rollout_read(c->args, &args);
 	if (args.note.len == 0)
 		return err_set(a->diag, ERR_INVAL, "a reason is required");
-	e = active_get_own(a, args.region, &active);
+	e = active_get_for_user(a, args.region, args.version, &active);
 	if (e == OK)
 		e = check_unfinished(a, args.region, current);
-	if (e == OK)
-		e = check_version(a, args.region, current, args.version);
 	if (e == OK)
 		e = version_get(a, args.region, current->version, &version);
 	if (e != OK)
 		return e;
-	ROLLOUT_UPDATE(a, current, .baseline = wire_u64(a->arena, active.version),
+	ROLLOUT_UPDATE(a, current,
 	    .approved_by = value_string(a->principal), .approval = value_string(args.note));
 	if (c->kind == STATE_PROMOTE_ROLLOUT)
 		return advance(a, &active, ROW_STEP_ALL, args.note, ret);
@@ -637,15 +560,15 @@ apply_approve_rollout(struct apply *a, const struct state_command *c, struct val
 
 /* Like a quiet decision, this changes no revision. */
 enum err
-apply_note_rollout(struct apply *a, const struct state_command *c,
+apply_record_comparison(struct apply *a, const struct state_command *c,
     struct value *ret)
 {
-	struct args_note_rollout args;
+	struct args_record_comparison args;
 	struct row_active active;
 	enum err e;
 
 	UNUSED(ret);
-	args_note_rollout_read(c->args, &args);
+	args_record_comparison_read(c->args, &args);
 	e = active_get_own(a, args.region, &active);
 	if (e != OK)
 		return e;

@@ -121,6 +121,32 @@ row_put(struct store_txn *txn, enum store_table table,
 	return e;
 }
 
+/* The key is the ID followed by the region, so an ID alone is a key prefix. */
+enum err
+agent_row_find(struct store_txn *txn, enum store_table table, struct str region,
+    struct str id, struct arena *arena, struct agent_row *found, struct diag *diag)
+{
+	const struct store_key prefix = region.len == 0 ? key_from_text(id) :
+	    key_from_pair(id, region);
+	struct store_cursor *cursor = NULL;
+	struct str key, bytes;
+	size_t n = 0;
+	enum err e = store_cursor_open(txn, table, &prefix, NULL, false, &cursor, diag);
+
+	*found = (struct agent_row){ .row = VALUE_UNDEF };
+	while (e == OK && (e = store_cursor_next(cursor, &key, &bytes, diag)) == OK) {
+		e = row_decode(arena, bytes, &found->row, diag);
+		n++;
+		found->key = (struct store_key){ 0 };
+		store_key_add_bytes(&found->key, key.p, key.len);
+	}
+	store_cursor_close(cursor);
+	if (e != ERR_NOTFOUND || n == 0)
+		return e;
+	return n == 1 ? OK : err_set(diag, ERR_CONFLICT, "several regions have an agent "
+	    STR_FMT ": select one with REGION/" STR_FMT, STR_ARG(id), STR_ARG(id));
+}
+
 enum err
 rows_delete(struct apply *a, enum store_table table,
     const struct store_key *prefix, row_filter_fn *filter, void *data,
@@ -159,21 +185,7 @@ rows_delete(struct apply *a, enum store_table table,
 
 /* Counters */
 
-enum {
-	COUNTERS_SIZE = 1 + 8 * COUNTER__COUNT + SHA256_SIZE,
-	COUNTERS_FIRST = COUNTER_WATERMARK_FIRST, /* counters in the oldest row format */
-};
-
-/* Returns the number of counters in the row, or 0 if it is malformed. */
-static int
-counters_n(struct str bytes)
-{
-	size_t n = (bytes.len - 1 - SHA256_SIZE) / 8;
-
-	return bytes.len > SHA256_SIZE && bytes.p[0] == STATE_ROW_FORMAT &&
-	    bytes.len == 1 + 8 * n + SHA256_SIZE && n >= COUNTERS_FIRST &&
-	    n <= COUNTER__COUNT ? (int)n : 0;
-}
+enum { COUNTERS_SIZE = 1 + 8 * COUNTER__COUNT + SHA256_SIZE };
 
 enum err
 counters_read(struct store_txn *txn, struct counters *ret, struct diag *diag)
@@ -182,17 +194,16 @@ counters_read(struct store_txn *txn, struct counters *ret, struct diag *diag)
 	struct counters counters = { .n = { [COUNTER_TIMELINE] = 1 } };
 	struct str bytes;
 	enum err e = store_get(txn, STORE_COUNTER, &key, &bytes, diag);
-	int n = e == OK ? counters_n(bytes) : 0;
 
 	if (e != OK && e != ERR_NOTFOUND)
 		return e;
-	if (e == OK && n == 0)
+	if (e == OK && (bytes.len != COUNTERS_SIZE || bytes.p[0] != STATE_ROW_FORMAT))
 		return err_set(diag, ERR_CORRUPT,
 		    "the counters row has an unknown format");
 	if (e == OK) {
 		struct str rest = str_from(bytes.p + 1, bytes.len - 1);
 
-		for (int i = 0; i < n; i++)
+		for (int i = 0; i < COUNTER__COUNT; i++)
 			(void)store_key_read_u64(&rest, &counters.n[i]);
 		memcpy(counters.audit_hash, rest.p, SHA256_SIZE);
 	}

@@ -5,14 +5,14 @@
 #include "storage/state/internal.h"
 
 enum err
-apply_put_key(struct apply *a, const struct state_command *c, struct value *ret)
+apply_add_signing_key(struct apply *a, const struct state_command *c, struct value *ret)
 {
-	struct args_put_key args;
+	struct args_add_signing_key args;
 	struct store_key key;
 	struct value row;
 	enum err e;
 
-	args_put_key_read(c->args, &args);
+	args_add_signing_key_read(c->args, &args);
 	key = key_from_pair(args.region, args.name);
 	e = row_get(a->txn, STORE_KEY, &key, a->arena, &row, a->diag);
 	if (e == ERR_NOTFOUND)
@@ -36,14 +36,14 @@ apply_put_key(struct apply *a, const struct state_command *c, struct value *ret)
 }
 
 enum err
-apply_delete_key(struct apply *a, const struct state_command *c,
+apply_delete_signing_key(struct apply *a, const struct state_command *c,
     struct value *ret)
 {
-	struct args_delete_key args;
+	struct args_delete_signing_key args;
 	struct store_key key;
 	enum err e;
 
-	args_delete_key_read(c->args, &args);
+	args_delete_signing_key_read(c->args, &args);
 	key = key_from_pair(args.region, args.name);
 	e = row_get(a->txn, STORE_KEY, &key, a->arena, ret, a->diag);
 	if (e == ERR_NOTFOUND)

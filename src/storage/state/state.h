@@ -36,24 +36,6 @@
 #include "api/wire/wire.h"
 
 enum {
-	/* Entry formats: the newest, and the one that introduced each feature. */
-	STATE_ENTRY_FORMAT = REGENT_FORMAT_ENTRY,
-	STATE_ENTRY_COMMON = 12, /* baseline */
-	STATE_ENTRY_RESTORE = 13, /* restore */
-	STATE_ENTRY_TOKEN = 14, /* join tokens */
-	STATE_ENTRY_PULL = 15, /* bundle sources */
-	STATE_ENTRY_RECORDED_INPUTS = 16, /* recorded inputs of decisions */
-	STATE_ENTRY_ROLLOUT = 17, /* rollouts */
-	STATE_ENTRY_BASELINE = 18, /* hourly baselines */
-	STATE_ENTRY_STATE_HASH = 19, /* hash without `dedup`; no entry uses it */
-	STATE_ENTRY_FORECAST = 20, /* checkpoints of forecasters */
-	STATE_ENTRY_SECURITY = 21, /* revocation, namespace roles, audit retention */
-	STATE_ENTRY_KUBERNETES = 22, /* owners, and the Kubernetes fields of specs */
-	STATE_ENTRY_CALL_POLICY = 23, /* breaker strategies, timeouts and retries */
-	STATE_ENTRY_ROLLOUT_VERDICTS = 24, /* also staging settings and document versions */
-	STATE_ENTRY_NOTIFICATIONS = 25, /* also the histogram of a target */
-	STATE_ENTRY_RECOVER = 26, /* the timeline after a forced recovery */
-	STATE_ENTRY_OLDEST = 7, /* oldest that can still be applied */
 	STATE_ROW_FORMAT = REGENT_FORMAT_ROW, /* first byte of each row */
 	STATE_ENTRY_MAX = 256 << 10, /* bytes of an entry, padding included */
 	STATE_ENTRY_HEADER = 25,
@@ -71,7 +53,6 @@ enum {
 	STATE_AGENTS_MAX = 20000,
 	STATE_DECISIONS_MAX = 20000,
 	STATE_DECISION_BYTES_MAX = 16 << 20, /* also at most a quarter of the quota */
-	STATE_AUDIT_MAX = 10000, /* audit records before STATE_ENTRY_SECURITY */
 	STATE_DEDUP_MAX = 10000, /* cached results */
 	STATE_DEDUP_S = 600, /* lifetime of a client's watermark */
 	STATE_DEDUP_WATERMARKS_MAX = 40000, /* watermarks */
@@ -108,7 +89,6 @@ enum {
 	STATE_URL_MAX = 2048, /* bytes of a source URL */
 	STATE_PULL_MIN_S = 5, /* polling interval */
 	STATE_PULL_MAX_S = 30 * 24 * 3600,
-	STATE_CANARY_POSITIONS = 1 << 16, /* range of canary positions */
 	STATE_NOTE_MAX = 1024, /* bytes of a note or another text */
 	STATE_QUOTA_MAX = 256 << 20, /* bytes of all rows */
 	STATE_BACKUP_MAX = STATE_QUOTA_MAX, /* bytes of a backup */
@@ -178,8 +158,6 @@ MUST_CHECK enum err state_principal_check(struct str principal, struct diag *dia
  * then the spec's `replicas` applies. */
 bool state_is_decided(const struct row_target *target);
 
-/* Returns an object's stable canary position, below STATE_CANARY_POSITIONS. */
-uint64_t state_canary_position(struct str key);
 /* Returns true if the rollout's candidate currently controls the object with
  * this key and row. */
 bool state_rollout_controls(const struct row_rollout *rollout, struct str key,
@@ -212,7 +190,7 @@ struct state_command {
 	bool rbac_enforced;
 	bool namespaced; /* The principal acts for one namespace, whose share applies too. */
 	/* The leader sets these for an audited command; see audit/retention.c. */
-	uint64_t audit_retention_s; /* 0 until all members support it */
+	uint64_t audit_retention_s; /* 0 = records do not expire */
 	uint64_t audit_elapsed_ms; /* since the leader's previous such command */
 };
 
@@ -223,10 +201,10 @@ bool state_command_is_audited(enum state_command_kind kind);
 const char *state_command_name(enum state_command_kind kind);
 /* Looks up a command by name. Returns false if it is unknown. */
 bool state_command_from_name(struct str name, enum state_command_kind *ret);
-/* Returns the lowest entry format that can express the command's arguments. */
+/* Returns the newest entry format that this version can apply. */
+unsigned state_entry_format(void);
+/* Returns the lowest entry format that can express the command. */
 unsigned state_command_format(const struct state_command *command);
-/* Returns the entry format that introduced the command. */
-unsigned state_command_min_format(enum state_command_kind kind);
 
 /* Validates a command and appends its encoding to `out`. Returns ERR_INVAL or
  * ERR_LIMIT. Specs are validated separately. */
@@ -396,10 +374,6 @@ enum state_table {
 MUST_CHECK enum err state_get(struct state_view *view, enum state_table table,
     struct str key, struct arena *arena, struct value *ret, struct diag *diag);
 
-/* Returns true if another region has a registration or join token with this ID. */
-bool state_agent_id_is_shared(struct state_view *view, struct str region,
-    struct str id, struct arena *arena);
-
 /* Finds another target or circuit with the name of `key` in its region. Returns
  * ERR_NOTFOUND if there is none among the first 500 keys. */
 MUST_CHECK enum err state_find_same_name(struct state_view *view,
@@ -546,8 +520,7 @@ struct state_audit_chain {
 	uint64_t missing; /* first number that was skipped, or 0 */
 	char hash[SHA256_HEX_SIZE]; /* of the last record */
 	unsigned char sum[SHA256_SIZE]; /* of all hashes */
-	bool sealed; /* the last record has the field `retained` */
-	bool complete; /* that field matches the records before it */
+	bool complete; /* its field `retained` matches the records before it */
 };
 
 /* Verifies the next record, which is untrusted, and adds it to the chain.

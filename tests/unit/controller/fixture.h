@@ -264,14 +264,6 @@ replica_submit(struct replica *replica, const struct state_command *command,
 	return e;
 }
 
-bool
-replica_members_support(const struct replica *replica, unsigned format)
-{
-	UNUSED(replica);
-	UNUSED(format);
-	return true;
-}
-
 void
 replica_wait(struct replica *replica, struct replica_position position, unsigned timeout_ms,
     net_fn *fn, void *data)

@@ -6,26 +6,26 @@ const canOperate = (region, namespace = '', role = 'operator') => user.can_write
 
 /* The form fields of each action, in addition to the note. */
 const actions = {
-	hold: { text: 'Set …', title: 'Set $', fields: ['replicas', 'for'] },
-	pause: { text: 'Pause …', title: 'Pause scaling of $', fields: ['for'] },
-	resume: { text: 'Resume …', title: 'Remove the override of $', fields: [] },
-	force: { text: 'Force …', title: 'Force $', fields: ['state', 'for'] },
-	release: { text: 'Release …', title: 'Remove the override of $', fields: [] },
-	rollback: { text: 'Roll back …', title: 'Roll back the bundle of $', fields: [], on: 'region' },
-	approve: { text: 'Approve …', title: 'Approve the rollout in $', fields: ['version'], on: 'region', role: 'author',
+	override_target: { path: 'target/override', text: 'Override …', title: 'Override the size of $', fields: ['replicas', 'for'] },
+	pause: { path: 'target/override', text: 'Pause …', title: 'Pause scaling of $', fields: ['for'] },
+	release_target: { path: 'target/release', text: 'Release …', title: 'Remove the override of $', fields: [] },
+	override_circuit: { path: 'circuit/override', text: 'Override …', title: 'Override the state of $', fields: ['state', 'for'] },
+	release_circuit: { path: 'circuit/release', text: 'Release …', title: 'Remove the override of $', fields: [] },
+	rollback: { path: 'bundle/rollback', text: 'Roll back …', title: 'Roll back the bundle of $', fields: [], on: 'region' },
+	approve: { path: 'rollout/approve', text: 'Approve …', title: 'Approve the rollout in $', fields: ['version'], on: 'region', role: 'author',
 		help: 'Large differences and missing evidence no longer stop it. Worse outcomes still do.' },
-	promote: { text: 'Promote …', title: 'Promote the rollout in $', fields: ['version'], on: 'region', role: 'author',
+	promote: { path: 'rollout/promote', text: 'Promote …', title: 'Promote the rollout in $', fields: ['version'], on: 'region', role: 'author',
 		help: 'The version skips the remaining steps and becomes active in the whole region.' },
-	abort: { text: 'Abort …', title: 'Abort the rollout in $', fields: ['version'], on: 'region' },
+	abort: { path: 'rollout/abort', text: 'Abort …', title: 'Abort the rollout in $', fields: ['version'], on: 'region' },
 };
 const actionButton = (action, subject, value) =>
 	html`<button data-act="${action}" data-on="${subject}" data-value="${value}">${actions[action].text}</button>`;
 
 /* Renders the CLI command, and buttons if the user has the required role. */
 function renderActions({ circuit, region }, key, size, overridden) {
-	const [names, command] = circuit && overridden ? [['release'], `circuit release ${key}`] :
-		circuit ? [['force'], `circuit override ${key} open --for 1h`] :
-		overridden ? [['resume'], `target release ${key}`] : [['hold', 'pause'], `target override ${key} --replicas ${size + 1} --for 1h`];
+	const [names, command] = circuit && overridden ? [['release_circuit'], `circuit release ${key}`] :
+		circuit ? [['override_circuit'], `circuit override ${key} open --for 1h`] :
+		overridden ? [['release_target'], `target release ${key}`] : [['override_target', 'pause'], `target override ${key} --replicas ${size + 1} --for 1h`];
 	return html`${commandButton('regent ' + command)}${canOperate(region, key.split('/')[1]) && names.map(n => actionButton(n, key, size))}`;
 }
 
@@ -57,7 +57,7 @@ async function submitAction(box, action, subject) {
 		body[name] = /^(replicas|version)$/.test(name) ? +value : value;
 	go.disabled = true;
 	try {
-		await request('actions/' + action, { method: 'POST', headers: { 'Regent-Act': 1 }, body: JSON.stringify(body) });
+		await request('actions/' + actions[action].path, { method: 'POST', headers: { 'Regent-Action': 1 }, body: JSON.stringify(body) });
 		box.close();
 		toast('Done');
 		route();

@@ -69,7 +69,6 @@ state_audit_chain_add(struct state_audit_chain *chain, struct value record,
 	else if (row.number != chain->last + 1 && chain->missing == 0)
 		chain->missing = chain->last + 1;
 	hex_encode(chain->sum, SHA256_SIZE, sum);
-	chain->sealed = row.retained.len != 0;
 	chain->complete = str_eq_c(row.retained, sum);
 	audit_sum_add(chain->sum, row.hash, 1);
 	memcpy(chain->hash, hash, sizeof(hash));

@@ -16,10 +16,7 @@
  * of its user, where it can replace only other such overrides.
  *
  * Changes from custom resources have one account per namespace, which replaces its
- * oldest records too. They are refused only when their whole region is full.
- *
- * The first command with a retention period enables these rules. Before that,
- * the log keeps the newest STATE_AUDIT_MAX records. */
+ * oldest records too. They are refused only when their whole region is full. */
 #include "api/row/stop.h"
 #include "base/region_key.h"
 #include "storage/state/args.h"
@@ -121,8 +118,7 @@ ledger_load(struct apply *a)
 	e = store_get(a->txn, STORE_AUDIT_INDEX, &key, &bytes, a->diag);
 	if (e != OK)
 		return e == ERR_NOTFOUND ? OK : e;
-	if (!store_key_read_u64(&bytes, &ledger->retention_s) ||
-	    !store_key_read_u64(&bytes, &ledger->uptime_ms) ||
+	if (!store_key_read_u64(&bytes, &ledger->uptime_ms) ||
 	    !store_key_read_u64(&bytes, &ledger->bytes) || bytes.len != SHA256_SIZE)
 		return err_set(a->diag, ERR_CORRUPT, "the audit index is malformed");
 	memcpy(ledger->sum, bytes.p, SHA256_SIZE);
@@ -183,10 +179,9 @@ audit_flush(struct apply *a)
 	size_t i = 0;
 	enum err e;
 
-	if (ledger->retention_s == 0)
+	if (!ledger->loaded)
 		return OK;
-	totals = record_key(ledger->retention_s);
-	store_key_add_u64(&totals, ledger->uptime_ms);
+	totals = record_key(ledger->uptime_ms);
 	store_key_add_u64(&totals, ledger->bytes);
 	store_key_add_bytes(&totals, ledger->sum, SHA256_SIZE);
 	e = index_put(a, key_from_text(STR("totals")), &totals);
@@ -237,16 +232,14 @@ oldest_get(struct apply *a, const struct account *account, struct record *ret)
 static bool
 is_automatic(const struct state_command *c)
 {
-	struct args_put_data put; /* put_bundle has the same `source_revision` argument */
-	struct args_turn_rollout turn;
+	struct args_put_data put; /* push_bundle has the same `source_revision` argument */
 	struct args_delete_agent expiry;
 
 	args_put_data_read(c->args, &put);
-	args_turn_rollout_read(c->args, &turn);
 	args_delete_agent_read(c->args, &expiry);
-	return c->kind == STATE_LEASE_TARGET || c->kind == STATE_USE_TOKEN ||
-	    c->kind == STATE_AUDIT || put.source_revision != UINT64_MAX ||
-	    turn.activation != UINT64_MAX || expiry.last != 0;
+	return c->kind == STATE_GRANT_LEASE || c->kind == STATE_USE_JOIN_TOKEN ||
+	    c->kind == STATE_RECORD_EVENT || put.source_revision != UINT64_MAX ||
+	    c->kind == STATE_RECORD_VERDICT || expiry.last != 0;
 }
 
 static struct str
@@ -313,8 +306,6 @@ charge(struct apply *a, const struct record *record, int sign)
 	enum err e;
 
 	audit_sum_add(a->audit.sum, record->row.hash, sign);
-	if (account.len == 0) /* written before retention was enabled */
-		return OK;
 	queue = queue_key(&record->row);
 	bytes = sign * (int64_t)(store_row_size(sizeof(uint64_t), record->size) +
 	    store_row_size(queue.len, 0));
@@ -345,15 +336,16 @@ unreserved_bytes(const struct apply *a)
 static bool
 is_expired(const struct apply *a, uint64_t uptime_ms)
 {
-	return (a->audit.uptime_ms - uptime_ms) / 1000 >= a->audit.retention_s;
+	return a->audit.retention_s != 0 &&
+	    (a->audit.uptime_ms - uptime_ms) / 1000 >= a->audit.retention_s;
 }
 
-/* Reading the whole log */
+/* Verification */
 
-typedef enum err record_fn(void *data, struct value record, struct diag *diag);
-
+/* Adds all records to the chain, and empties `anchor` if one of them has that hash. */
 static enum err
-for_each_record(struct store_txn *txn, record_fn *fn, void *data, struct diag *diag)
+verify_records(struct store_txn *txn, struct state_audit_chain *chain, struct str *anchor,
+    struct diag *diag)
 {
 	struct store_cursor *cursor;
 	struct arena *arena;
@@ -368,39 +360,14 @@ for_each_record(struct store_txn *txn, record_fn *fn, void *data, struct diag *d
 	while (e == OK && (e = store_cursor_next(cursor, &key, &bytes, diag)) == OK) {
 		e = row_decode(arena, bytes, &record, diag);
 		if (e == OK)
-			e = fn(data, record, diag);
+			e = state_audit_chain_add(chain, record, diag);
+		if (str_eq_c(*anchor, chain->hash))
+			*anchor = STR("");
 		arena_reset(arena);
 	}
 	arena_free(arena);
 	store_cursor_close(cursor);
 	return e == ERR_NOTFOUND ? OK : e;
-}
-
-static enum err
-sum_record(void *sum, struct value record, struct diag *diag)
-{
-	struct row_audit row;
-
-	UNUSED(diag);
-	row_audit_read(record, &row);
-	audit_sum_add(sum, row.hash, 1);
-	return OK;
-}
-
-struct verification {
-	struct state_audit_chain chain;
-	struct str anchor; /* empty once it was found */
-};
-
-static enum err
-verify_record(void *data, struct value record, struct diag *diag)
-{
-	struct verification *v = data;
-	enum err e = state_audit_chain_add(&v->chain, record, diag);
-
-	if (str_eq_c(v->anchor, v->chain.hash))
-		v->anchor = STR("");
-	return e;
 }
 
 uint64_t
@@ -413,26 +380,25 @@ enum err
 state_audit_verify(struct state_view *view, struct str anchor,
     struct state_audit_chain *ret, struct diag *diag)
 {
-	struct verification v = { .anchor = anchor };
+	struct state_audit_chain chain = { 0 };
 	uint64_t next = state_audit_next(view);
 	char newest[SHA256_HEX_SIZE];
-	enum err e = for_each_record(view->txn, verify_record, &v, diag);
+	enum err e = verify_records(view->txn, &chain, &anchor, diag);
 
 	if (e != OK)
 		return e;
 	hex_encode(view->counters.audit_hash, SHA256_SIZE, newest);
-	if (next != 0 && strcmp(v.chain.hash, newest) != 0)
+	if (next != 0 && strcmp(chain.hash, newest) != 0)
 		return err_set(diag, ERR_CORRUPT, "the audit log was truncated: "
 		    "record %llu is missing or was replaced",
 		    (unsigned long long)next - 1);
-	if (v.chain.sealed ? !v.chain.complete :
-	    v.chain.n != next - view->counters.n[COUNTER_AUDIT_FIRST])
+	if (chain.n != 0 && !chain.complete)
 		return err_set(diag, ERR_CORRUPT, "audit records were removed "
 		    "before they expired: compare the log with another member's");
-	if (v.anchor.len != 0)
+	if (anchor.len != 0)
 		return err_set(diag, ERR_CORRUPT, "no audit record has the hash of "
 		    "the anchor: the log was rewritten, or that record has expired");
-	*ret = v.chain;
+	*ret = chain;
 	return OK;
 }
 
@@ -446,7 +412,7 @@ static bool
 has_space(const struct apply *a, enum state_command_kind kind, const struct account *account,
     struct usage used)
 {
-	bool revokes = kind == STATE_REVOKE || kind == STATE_PUT_REVOCATION;
+	bool revokes = kind == STATE_REVOKE_ROLE || kind == STATE_REVOKE_CERTIFICATE;
 	uint64_t available = revokes ? free_bytes(a) : unreserved_bytes(a);
 	uint64_t pool = free_bytes(a) + a->audit.bytes;
 	/* An agent can invent namespaces, so they have no guaranteed minimum. */
@@ -498,10 +464,6 @@ audit_admit(struct apply *a, const struct state_command *c)
 	struct audit_ledger *ledger = &a->audit;
 	enum err e = ledger_load(a);
 
-	if (e != OK || c->audit_retention_s == 0)
-		return e;
-	if (ledger->retention_s == 0)
-		e = for_each_record(a->txn, sum_record, ledger->sum, a->diag);
 	ledger->retention_s = c->audit_retention_s;
 	ledger->uptime_ms += c->audit_elapsed_ms;
 	return e == OK && c->rbac_enforced && !is_override[c->kind] ?
@@ -587,26 +549,8 @@ link_record(struct apply *a, struct value record, struct row_audit_values fields
 	return e;
 }
 
-static enum err
-append_by_count(struct apply *a, struct value record)
-{
-	uint64_t *n = a->counters.n;
-	struct record stored;
-	enum err e = link_record(a, record, (struct row_audit_values){ 0 }, &stored);
-
-	if (n[COUNTER_AUDIT_NEXT] - n[COUNTER_AUDIT_FIRST] <= (uint64_t)
-	    (quota_is_critical(a) ? STATE_HISTORY_MIN : STATE_AUDIT_MAX))
-		return e;
-	for (int i = 0; e == OK && i < STATE_DROP_ROWS; i++) {
-		struct store_key key = record_key(n[COUNTER_AUDIT_FIRST]++);
-
-		e = store_delete(a->txn, STORE_AUDIT, &key, a->diag);
-	}
-	return e;
-}
-
-static enum err
-append_by_age(struct apply *a, const struct state_command *c, struct value record)
+enum err
+audit_append(struct apply *a, const struct state_command *c, struct value record)
 {
 	struct account account = account_of(a, c);
 	struct record stored;
@@ -619,25 +563,16 @@ append_by_age(struct apply *a, const struct state_command *c, struct value recor
 		return e;
 	}
 	e = delete_oldest(a, NULL, false);
-	/* A command in an older format does not show whether RBAC applied. */
 	if (e == OK)
-		e = delete_oldest(a, &account, c->audit_retention_s != 0 &&
-		    (!c->rbac_enforced || account.kind == ACCOUNT_RESOURCES ||
-		    account.kind == ACCOUNT_OVERRIDES));
+		e = delete_oldest(a, &account, !c->rbac_enforced ||
+		    account.kind == ACCOUNT_RESOURCES || account.kind == ACCOUNT_OVERRIDES);
 	if (e == OK)
 		e = link_record(a, record, (struct row_audit_values){
 		    .region = value_string(account.region),
 		    .account = value_string(account.name),
 		    .uptime_ms = wire_u64(a->arena, a->audit.uptime_ms),
 		    .retained = hex_value(a, a->audit.sum) }, &stored);
-	return e == OK ? charge(a, &stored, 1) : e;
-}
-
-enum err
-audit_append(struct apply *a, const struct state_command *c, struct value record)
-{
-	enum err e = a->audit.retention_s == 0 ? append_by_count(a, record) :
-	    append_by_age(a, c, record);
-
+	if (e == OK)
+		e = charge(a, &stored, 1);
 	return e == ERR_NOTFOUND ? ERR_CORRUPT : e;
 }

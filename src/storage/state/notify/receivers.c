@@ -29,15 +29,15 @@ receiver_result(struct apply *a, struct value row)
 
 /* A replaced receiver keeps its incidents, so that rotating a URL repeats no message. */
 enum err
-apply_put_receiver(struct apply *a, const struct state_command *c, struct value *ret)
+apply_add_receiver(struct apply *a, const struct state_command *c, struct value *ret)
 {
 	struct value row = VALUE_UNDEF;
-	struct args_put_receiver args;
+	struct args_add_receiver args;
 	struct receiver_row old;
 	struct store_key key;
 	enum err e;
 
-	args_put_receiver_read(c->args, &args);
+	args_add_receiver_read(c->args, &args);
 	key = key_from_pair(args.region, args.name);
 	e = receiver_get(a, args.region, args.name, &row);
 	if (e == ERR_NOTFOUND)
@@ -105,16 +105,16 @@ incident_write(struct apply *a, struct store_key key, struct value row)
 
 /* The result is the number of incidents that did not fit. */
 enum err
-apply_note_receiver(struct apply *a, const struct state_command *c, struct value *ret)
+apply_record_delivery(struct apply *a, const struct state_command *c, struct value *ret)
 {
-	struct args_note_receiver args;
+	struct args_record_delivery args;
 	struct receiver_row receiver;
 	struct store_key key;
 	struct value row;
 	int64_t n_skipped = 0;
 	enum err e;
 
-	args_note_receiver_read(c->args, &args);
+	args_record_delivery_read(c->args, &args);
 	key = key_from_pair(args.region, args.name);
 	e = receiver_get(a, args.region, args.name, &row);
 	if (e != OK)

@@ -39,16 +39,16 @@ stop_key_check(struct str key, struct diag *diag)
 enum err
 command_key_check(const struct state_command *c, enum row_object kind, struct diag *diag)
 {
-	struct args_force_circuit force;
-	struct args_pin_target pin; /* The other commands share its key and if_revision. */
+	struct args_override_circuit force;
+	struct args_override_target pin; /* The other commands share its key and if_revision. */
 	struct state_key parts;
 
-	args_pin_target_read(c->args, &pin);
+	args_override_target_read(c->args, &pin);
 	if (!stop_is_key(pin.key) || stop_kind(pin.key) != kind ||
-	    (c->kind != STATE_PIN_TARGET && c->kind != STATE_RELEASE_TARGET &&
-		c->kind != STATE_FORCE_CIRCUIT && c->kind != STATE_RELEASE_CIRCUIT))
+	    (c->kind != STATE_OVERRIDE_TARGET && c->kind != STATE_RELEASE_TARGET &&
+		c->kind != STATE_OVERRIDE_CIRCUIT && c->kind != STATE_RELEASE_CIRCUIT))
 		return state_object_key(pin.key, kind, &parts, diag);
-	args_force_circuit_read(c->args, &force);
+	args_override_circuit_read(c->args, &force);
 	if (pin.replicas != UINT64_MAX || str_eq_c(force.state, "open"))
 		return err_set(diag, ERR_INVAL, "an emergency stop can only pause targets or "
 		    "force circuits closed: name one object");

@@ -79,7 +79,7 @@ rewrite_rows(struct apply *a, enum store_table table, rewrite_fn *rewrite)
 }
 
 enum err
-apply_recover(struct apply *a, const struct state_command *c, struct value *ret)
+apply_recover_cluster(struct apply *a, const struct state_command *c, struct value *ret)
 {
 	uint64_t *timeline = &a->counters.n[COUNTER_TIMELINE];
 	enum err e;

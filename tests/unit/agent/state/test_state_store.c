@@ -199,7 +199,7 @@ change(struct fixture *f, struct rng *rng)
 		    "\"max\":12,\"actuator\":{%s}}}", key, actuators[rng_below(rng, 3)]),
 		    STR(""), "", 0);
 	else if (choice == 1)
-		one = command(f, STATE_LEASE_TARGET, random_lease(f, rng, STATE_LEASE_TARGET, key),
+		one = command(f, STATE_GRANT_LEASE, random_lease(f, rng, STATE_GRANT_LEASE, key),
 		    STR(""), "", 0);
 	else
 		one = random_decide(f, rng);

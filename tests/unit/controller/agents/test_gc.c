@@ -49,8 +49,7 @@ expired_agent_is_deleted(void **state)
 	log_apply_all();
 	assert_false(is_registered("n1"));
 	assert_true(is_registered("n2"));
-	assert_text(row_of(m.f, STATE_TABLE_AUDIT, "0"), "note",
-	    "eu/n1: expired");
+	assert_text(row_of(m.f, STATE_TABLE_AUDIT, "0"), "key", "eu/n1");
 	end();
 }
 
@@ -99,7 +98,7 @@ live_agent_of_another_region_does_not_keep_an_id(void **state)
 	UNUSED(state);
 	begin(true);
 	does(m.f, STATE_REGISTER_AGENT,
-	    json(m.f, "{\"agent\":\"n2\",\"region\":\"us\",\"shared_id\":true}"));
+	    json(m.f, "{\"agent\":\"n2\",\"region\":\"us\"}"));
 	assert_true(is_registered("us/n2"));
 	for (int i = 0; i < 7; i++) {
 		fire_timer();

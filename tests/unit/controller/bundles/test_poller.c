@@ -43,7 +43,7 @@ end(void **state)
 static void
 add_source(const char *path, const char *host, int every_s)
 {
-	does(m.f, STATE_PULL_DATA, json(m.f, "{\"region\":\"eu\",\"path\":"
+	does(m.f, STATE_SET_DATA_SOURCE, json(m.f, "{\"region\":\"eu\",\"path\":"
 	    "\"%s\",\"url\":\"http://%s/doc\",\"every_ns\":%lld}", path, host,
 	    (long long)every_s * NS_PER_S));
 }
@@ -296,7 +296,7 @@ failure_to_send_is_recorded(void **state)
 static void
 add_bundle_source(const char *host)
 {
-	does(m.f, STATE_PULL_BUNDLE, json(m.f, "{\"region\":\"eu\",\"url\":"
+	does(m.f, STATE_SET_BUNDLE_SOURCE, json(m.f, "{\"region\":\"eu\",\"url\":"
 	    "\"http://%s/b.tar.gz\",\"every_ns\":60000000000}", host));
 }
 
@@ -363,7 +363,7 @@ a_rollback_holds_until_there_is_a_new_bundle(void **state)
 	advance(60);
 	respond_with_etag("shop", 200, second, "\"2\"");
 	commit_all();
-	does(m.f, STATE_ROLLBACK, json(m.f, "{\"region\":\"eu\"}"));
+	does(m.f, STATE_ROLLBACK_BUNDLE, json(m.f, "{\"region\":\"eu\"}"));
 	m.is_leader = false;
 	advance(1);
 	m.is_leader = true;
@@ -491,7 +491,7 @@ busy_region_does_not_delay_another(void **state)
 		add_source(arena_printf(m.f->arena, "a%02d", i), "hangs", 5);
 	advance(1);
 	respond_to("hangs", 200, "{}");
-	does(m.f, STATE_PULL_DATA, json(m.f, "{\"region\":\"us\",\"path\":\"b\","
+	does(m.f, STATE_SET_DATA_SOURCE, json(m.f, "{\"region\":\"us\",\"path\":\"b\","
 	    "\"url\":\"http://shop/\",\"every_ns\":5000000000}"));
 	fire_timer();
 	respond_to("shop", 200, "{}");

@@ -446,7 +446,7 @@ staged_push_waits_while_the_watch_suspects_harm(void **state)
 	put_target(m.f, "eu/shop/deployment/web", 1, 40);
 	push_replicas("4", "");
 	push_replicas("3", ",\"rules\":{\"replay\":0,\"shadow\":0,\"canary\":0}");
-	does(m.f, STATE_NOTE_ROLLOUT, json(m.f, "{\"region\":\"eu\",\"activation\":%llu,"
+	does(m.f, STATE_RECORD_COMPARISON, json(m.f, "{\"region\":\"eu\",\"activation\":%llu,"
 	    "\"step\":\"all\",\"comparison\":{\"outcomes\":[{\"key\":\"web\","
 	    "\"metric\":\"error_rate\",\"verdict\":\"pending\"}]}}",
 	    (unsigned long long)m.response.revision));

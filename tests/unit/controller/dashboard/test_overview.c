@@ -248,10 +248,10 @@ overrides_are_listed_as_intentional(void **state)
 	struct value now;
 
 	UNUSED(state);
-	does(m.f, STATE_PIN_TARGET, json(m.f, "{\"key\":\"" WEB "\","
+	does(m.f, STATE_OVERRIDE_TARGET, json(m.f, "{\"key\":\"" WEB "\","
 	    "\"replicas\":7,\"for_ns\":60000000000,\"note\":\"a sale\"}"));
-	does(m.f, STATE_PIN_TARGET, json(m.f, "{\"key\":\"" FAR "\"}"));
-	does(m.f, STATE_FORCE_CIRCUIT, json(m.f, "{\"key\":\"" PAY "\","
+	does(m.f, STATE_OVERRIDE_TARGET, json(m.f, "{\"key\":\"" FAR "\"}"));
+	does(m.f, STATE_OVERRIDE_CIRCUIT, json(m.f, "{\"key\":\"" PAY "\","
 	    "\"state\":\"open\",\"note\":\"drill\"}"));
 	now = run_command("dashboard overview", "{}");
 	assert_int_equal(at(now, "alerts").len, 3);
@@ -273,16 +273,16 @@ operator_changes_are_annotated(void **state)
 	struct value now;
 
 	UNUSED(state);
-	does(m.f, STATE_PIN_TARGET, json(m.f, "{\"key\":\"" WEB "\","
+	does(m.f, STATE_OVERRIDE_TARGET, json(m.f, "{\"key\":\"" WEB "\","
 	    "\"replicas\":7,\"note\":\"a sale\"}"));
-	does(m.f, STATE_GRANT, json(m.f, "{\"principal\":\"ann\",\"region\":\"eu\","
+	does(m.f, STATE_GRANT_ROLE, json(m.f, "{\"principal\":\"ann\",\"region\":\"eu\","
 	    "\"role\":\"viewer\"}")); /* not annotated */
-	does(m.f, STATE_FORCE_CIRCUIT, json(m.f, "{\"key\":\"" PAY "\","
+	does(m.f, STATE_OVERRIDE_CIRCUIT, json(m.f, "{\"key\":\"" PAY "\","
 	    "\"state\":\"closed\"}"));
 	now = run_command("dashboard overview", "{}");
 	assert_int_equal(at(now, "annotations").len, 5);
-	expect_json(now, "annotations/0/label", "\"pay forced closed\"");
-	expect_json(now, "annotations/1/label", "\"web overridden at 7\"");
+	expect_json(now, "annotations/0/label", "\"pay overridden to closed\"");
+	expect_json(now, "annotations/1/label", "\"web overridden to 7\"");
 	expect_json(now, "annotations/1/note", "\"a sale\"");
 	expect_json(now, "annotations/1/user", "\"1000@1\"");
 	expect_json(now, "annotations/1/region", "\"eu\"");
@@ -329,12 +329,12 @@ viewer_sees_only_its_regions(void **state)
 	UNUSED(state);
 	tick_target(WEB, 4, "", true);
 	tick_target(FAR, 4, "", true);
-	does(m.f, STATE_PIN_TARGET, json(m.f, "{\"key\":\"" WEB "\"}"));
+	does(m.f, STATE_OVERRIDE_TARGET, json(m.f, "{\"key\":\"" WEB "\"}"));
 	m.rbac_enforced = true;
 	IGNORE_RESULT(run_command("dashboard overview", "{}").len);
 	expect_outcome(ERR_DENIED, "has no role");
 	assert_int_equal(m.n_log, 0); /* denied reads are not audited */
-	does(m.f, STATE_GRANT, json(m.f, "{\"principal\":\"1000@1\","
+	does(m.f, STATE_GRANT_ROLE, json(m.f, "{\"principal\":\"1000@1\","
 	    "\"region\":\"us\",\"role\":\"viewer\"}"));
 	v = run_command("dashboard overview", "{}");
 	expect_outcome(OK, NULL);
@@ -362,12 +362,12 @@ cache_is_keyed_by_visible_regions(void **state)
 	send_command(now, STR(""));
 	expect_json(m.response.result, "alerts", "[]");
 	m.rbac_enforced = true;
-	does(m.f, STATE_GRANT, json(m.f, "{\"principal\":\"1000@1\","
+	does(m.f, STATE_GRANT_ROLE, json(m.f, "{\"principal\":\"1000@1\","
 	    "\"region\":\"eu\",\"role\":\"viewer\"}"));
 	send_command(now, STR(""));
 	expect_json(m.response.result, "alerts/0/status", "\"stuck\"");
 	assert_int_equal(at(m.response.result, "groups").len, 1);
-	does(m.f, STATE_GRANT, json(m.f, "{\"principal\":\"1000@1\","
+	does(m.f, STATE_GRANT_ROLE, json(m.f, "{\"principal\":\"1000@1\","
 	    "\"region\":\"us\",\"role\":\"viewer\"}"));
 	send_command(now, STR("")); /* one more region is visible */
 	assert_int_equal(at(m.response.result, "groups").len, 2);
@@ -538,6 +538,18 @@ responses_stay_small_with_10000_targets(void **state)
 /* Inventory */
 
 static void
+fail_rollout(const char *reason)
+{
+	struct row_active active;
+
+	row_active_read(row_of(m.f, STATE_TABLE_ACTIVE, "eu"), &active);
+	does(m.f, STATE_RECORD_VERDICT, json(m.f, "{\"region\":\"eu\",\"activation\":%llu,"
+	    "\"step\":\"%s\",\"verdict\":\"failed\",\"to\":\"stopped\",\"text\":\"%s\"}",
+	    (unsigned long long)active.rollout.activation,
+	    row_enum_name(ROW_ENUM_step, (int)active.rollout.step), reason));
+}
+
+static void
 bundles_are_listed_by_region(void **state)
 {
 	struct value v;
@@ -558,24 +570,20 @@ bundles_are_listed_by_region(void **state)
 	v = run_command("dashboard overview", "{}");
 	expect_json(v, "annotations/0/label", "\"us new bundle\"");
 	expect_json(v, "alerts", "[]");
-	does(m.f, STATE_TURN_ROLLOUT,
-	    json(m.f,
-		"{\"region\":\"eu\",\"to\":\"stopped\",\"text\":\"it halves all\"}"));
+	fail_rollout("it halves all");
 	v = run_command("dashboard overview", "{}");
 	expect_text(v, "alerts/0/summary",
 	    "The rollout of version 1 in eu has stopped");
 	expect_text(v, "alerts/0/cause", "At replay: it halves all");
-	does(m.f, STATE_TURN_ROLLOUT,
-	    json(m.f, "{\"region\":\"eu\",\"to\":\"stopped\"}"));
+	does(m.f, STATE_ABORT_ROLLOUT, json(m.f, "{\"region\":\"eu\"}"));
 	expect_json(run_command("dashboard overview", "{}"), "alerts", "[]");
 	does(m.f, STATE_PROMOTE_ROLLOUT, json(m.f, "{\"region\":\"eu\",\"note\":\"urgent\"}"));
-	does(m.f, STATE_TURN_ROLLOUT,
-	    json(m.f, "{\"region\":\"eu\",\"to\":\"stopped\",\"text\":\"calls fail\"}"));
+	fail_rollout("calls fail");
 	v = run_command("dashboard overview", "{}");
 	expect_text(v, "alerts/0/summary", "The rollout of version 1 in eu was rolled back");
 	expect_text(v, "alerts/0/cause", "After promotion: calls fail");
 	m.rbac_enforced = true;
-	does(m.f, STATE_GRANT, json(m.f, "{\"principal\":\"1000@1\","
+	does(m.f, STATE_GRANT_ROLE, json(m.f, "{\"principal\":\"1000@1\","
 	    "\"region\":\"us\",\"role\":\"viewer\"}"));
 	v = run_command("dashboard bundles", "{}");
 	assert_int_equal(v.len, 1);
@@ -620,7 +628,7 @@ agent_list_is_bounded_and_filtered(void **state)
 	run_jobs();
 	expect_json(m.response.result, "agents/0/agent", "\"a99\"");
 	m.rbac_enforced = true;
-	does(m.f, STATE_GRANT, json(m.f, "{\"principal\":\"1000@1\","
+	does(m.f, STATE_GRANT_ROLE, json(m.f, "{\"principal\":\"1000@1\","
 	    "\"region\":\"us\",\"role\":\"viewer\"}"));
 	IGNORE_RESULT(run_command("dashboard agents", "{}").len);
 	run_jobs();

@@ -47,7 +47,7 @@ http_query(const struct http_request *request, const char *name)
 const char *
 http_header(const struct http_request *request, const char *name)
 {
-	const char *value = strcmp(name, "Regent-Act") == 0 ? http.act :
+	const char *value = strcmp(name, "Regent-Action") == 0 ? http.act :
 	    strcmp(name, "Sec-Fetch-Site") == 0 ? http.site : NULL;
 
 	UNUSED(request);
@@ -200,7 +200,7 @@ act_as_ann(const char *role, const char *region)
 	IGNORE_RESULT(snprintf(http.who.identity.name,
 	    sizeof(http.who.identity.name), "ann"));
 	if (role != NULL)
-		does(m.f, STATE_GRANT, json(m.f, "{\"principal\":\"ann\","
+		does(m.f, STATE_GRANT_ROLE, json(m.f, "{\"principal\":\"ann\","
 		    "\"region\":\"%s\",\"role\":\"%s\"}", region, role));
 }
 
@@ -286,7 +286,7 @@ roles_limit_the_visible_regions(void **state)
 
 /* Actions */
 
-#define HOLD "{\"key\":\"" WEB "\",\"replicas\":5,\"for\":\"1m\",\"note\":\"sale\"}"
+#define OVERRIDE "{\"key\":\"" WEB "\",\"replicas\":5,\"for\":\"1m\",\"note\":\"sale\"}"
 
 static void
 action_is_attributed_to_the_operator(void **state)
@@ -299,7 +299,7 @@ action_is_attributed_to_the_operator(void **state)
 	act_as_ann("operator", "eu");
 	http.act = "1";
 	http.site = "same-origin";
-	expect_post("hold", HOLD, 200, "\"key\":\"" WEB "\"");
+	expect_post("target/override", OVERRIDE, 200, "\"key\":\"" WEB "\"");
 	view = view_of(m.f);
 	assert_int_equal(state_get(view, STATE_TABLE_TARGET, STR(WEB),
 	    m.f->arena, &row, NULL), OK);
@@ -308,8 +308,8 @@ action_is_attributed_to_the_operator(void **state)
 	assert_int_equal(target.override.replicas, 5);
 	assert_true(str_eq_c(target.override.user, "ann"));
 	assert_int_equal(target.override.until - target.override.time, 60 * NS_PER_S);
-	expect_post("resume", "{\"key\":\"" WEB "\",\"note\":\"over\"}", 200, WEB);
-	expect_post("rollback", "{\"region\":\"eu\",\"note\":\"bad\"}", 404, "eu");
+	expect_post("target/release", "{\"key\":\"" WEB "\",\"note\":\"over\"}", 200, WEB);
+	expect_post("bundle/rollback", "{\"region\":\"eu\",\"note\":\"bad\"}", 404, "eu");
 }
 
 static void
@@ -319,12 +319,12 @@ unauthorized_action_changes_nothing(void **state)
 
 	UNUSED(state);
 	http.act = "1";
-	expect_post("hold", HOLD, 403, "operator certificate");
+	expect_post("target/override", OVERRIDE, 403, "operator certificate");
 	http.who.token = HTTP_CALLER;
-	expect_post("hold", HOLD, 403, "operator certificate");
+	expect_post("target/override", OVERRIDE, 403, "operator certificate");
 	assert_int_equal(m.n_log, before);
 	act_as_ann("viewer", "eu");
-	expect_post("hold", HOLD, 403, "requires the role operator in region eu");
+	expect_post("target/override", OVERRIDE, 403, "requires the role operator in region eu");
 }
 
 static void
@@ -332,12 +332,12 @@ cross_site_action_is_rejected(void **state)
 {
 	UNUSED(state);
 	act_as_ann("operator", "eu");
-	expect_post("hold", HOLD, 403, "Regent-Act");
+	expect_post("target/override", OVERRIDE, 403, "Regent-Action");
 	http.act = "1";
 	http.site = "cross-site";
-	expect_post("hold", HOLD, 403, "another site");
+	expect_post("target/override", OVERRIDE, 403, "another site");
 	http.site = "same-site";
-	expect_post("hold", HOLD, 403, "another site");
+	expect_post("target/override", OVERRIDE, 403, "another site");
 	assert_int_equal(m.n_log, 0);
 }
 
@@ -347,14 +347,14 @@ action_body_is_validated(void **state)
 	UNUSED(state);
 	act_as_ann("admin", "*");
 	http.act = "1";
-	expect_post("hold", "{\"key\":\"" WEB "\"}", 400, "`note`");
-	expect_post("hold", "{", 400, "not valid JSON");
-	expect_post("hold", "[[[[[[1]]]]]]", 400, "not valid JSON");
-	expect_post("hold", "{\"note\":\"x\",\"for\":60}", 400, "as in 60s");
-	expect_post("hold", "{\"note\":\"x\",\"fro\":\"1m\"}", 400, "did you mean");
-	expect_post("hold", "{\"note\":\"x\",\"for\":0}", 400, "not between");
-	expect_post("hold", "{\"note\":\"x\"}", 400, "key");
-	expect_post("delete", HOLD, 404, "no such path");
+	expect_post("target/override", "{\"key\":\"" WEB "\"}", 400, "`note`");
+	expect_post("target/override", "{", 400, "not valid JSON");
+	expect_post("target/override", "[[[[[[1]]]]]]", 400, "not valid JSON");
+	expect_post("target/override", "{\"note\":\"x\",\"for\":60}", 400, "as in 60s");
+	expect_post("target/override", "{\"note\":\"x\",\"fro\":\"1m\"}", 400, "did you mean");
+	expect_post("target/override", "{\"note\":\"x\",\"for\":0}", 400, "not between");
+	expect_post("target/override", "{\"note\":\"x\"}", 400, "key");
+	expect_post("delete", OVERRIDE, 404, "no such path");
 	assert_int_equal(m.n_log, 0);
 }
 
@@ -403,7 +403,7 @@ subscriber_receives_changes(void **state)
 	assert_string_equal(take_events(one), "");
 	assert_non_null(strstr(take_events(two), "event: overview\n"));
 	m.f->now = clock_wall_ns();
-	does(m.f, STATE_PIN_TARGET, json(m.f, "{\"key\":\"" WEB "\","
+	does(m.f, STATE_OVERRIDE_TARGET, json(m.f, "{\"key\":\"" WEB "\","
 	    "\"note\":\"sale\"}"));
 	poll_once();
 	assert_non_null(strstr(take_events(one), "event: audit\n"));
@@ -424,7 +424,7 @@ slow_or_revoked_subscriber_is_dropped(void **state)
 	denied = subscribe();
 	poll_once();
 	assert_non_null(strstr(take_events(denied), "event: overview\n"));
-	does(m.f, STATE_REVOKE, json(m.f, "{\"principal\":\"ann\","
+	does(m.f, STATE_REVOKE_ROLE, json(m.f, "{\"principal\":\"ann\","
 	    "\"region\":\"eu\"}"));
 	poll_once();
 	assert_false(denied->open);

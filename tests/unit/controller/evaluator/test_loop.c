@@ -434,12 +434,12 @@ start_rollout(struct scenario *p, struct rng *rng, const char *replicas,
 	buf_fini(&sizes);
 	old = bundle_with("data.sizes[input.deployment]", data);
 	new = bundle_with(replicas, data);
-	does(m.f, STATE_PUT_BUNDLE,
+	does(m.f, STATE_PUSH_BUNDLE,
 	    json(m.f,
 		"{\"region\":\"eu\",\"sha256\":"
 		"\"%s\",\"size\":%zu,\"activate\":true}",
 		upload_bundle(old), old.len));
-	does(m.f, STATE_PUT_BUNDLE,
+	does(m.f, STATE_PUSH_BUNDLE,
 	    json(m.f,
 		"{\"region\":\"eu\",\"sha256\":"
 		"\"%s\",\"size\":%zu,\"activate\":true,\"rules\":%s}",
@@ -558,7 +558,8 @@ halving_version_is_never_promoted(void **state)
 			    0);
 		else
 			canaries += roll_out_halving(&p, &rng,
-			    "{\"replay\":0,\"shadow\":0}");
+			    arena_printf(m.f->arena, "{\"replay\":0,\"shadow\":0,"
+				"\"canary_objects\":[\"shop/deployment/t%u-0\"]}", p.seed));
 	}
 	assert_true(canaries > 0);
 }
@@ -599,7 +600,7 @@ candidate_windows_are_subscribed(void **state)
 	for (int i = 0; i < 2; i++) {
 		struct str archive = i == 0 ? old : new;
 
-		does(m.f, STATE_PUT_BUNDLE,
+		does(m.f, STATE_PUSH_BUNDLE,
 		    json(m.f,
 			"{\"region\":\"eu\",\"sha256\":\"%s\",\"size\":%zu,"
 			"\"activate\":true%s}",

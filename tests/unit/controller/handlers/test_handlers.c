@@ -192,10 +192,10 @@ unknown_region_is_rejected(void **state)
 	run_command("target put", "\"key\":\"europe/a/d/x\",%s", spec);
 	expect_outcome(ERR_REFUSED, "region europe has no target, circuit or agent"
 	    ": did you mean eu? Use --create-region");
-	run_command("data pull", "\"region\":\"ue\",\"path\":\"a\","
+	run_command("data source set", "\"region\":\"ue\",\"path\":\"a\","
 	    "\"url\":\"http://10.0.0.1/\"");
 	expect_outcome(ERR_REFUSED, "did you mean eu?");
-	run_command("key put",
+	run_command("signing-key add",
 	    "\"region\":\"ue\",\"name\":\"ci\",\"alg\":\"RS256\","
 	    "\"pem\":\"x\"");
 	expect_outcome(ERR_REFUSED, "did you mean eu?");
@@ -293,7 +293,7 @@ circuit_shows_its_effective_state(void **state)
 {
 	UNUSED(state);
 	put_circuit(m.f, PAYMENTS);
-	run_command("circuit force", "\"key\":\"" PAYMENTS "\",\"state\":\"open\"");
+	run_command("circuit override", "\"key\":\"" PAYMENTS "\",\"state\":\"open\"");
 	log_apply();
 	expect_outcome(OK, NULL);
 	run_command("circuit show", "\"key\":\"" PAYMENTS "\"");
@@ -464,8 +464,8 @@ audit_names_the_deleted_agent(void **state)
 	run_command("audit list", " ");
 	expect_outcome(OK, NULL);
 	assert_int_equal(m.response.result.len, 2);
-	assert_text(m.response.result.items[0], "note", "a1: it moved");
-	assert_text(m.response.result.items[1], "note", "a1");
+	assert_text(m.response.result.items[0], "note", "it moved");
+	assert_text(m.response.result.items[1], "key", "a1");
 }
 
 static void
@@ -486,23 +486,20 @@ silent_member_is_unreachable(void **state)
 	assert_int_equal(wire_u64_or(members.items[1], "applied", 0), 8);
 }
 
-/* Responds as the other member, with its newest entry format. */
+static const struct controller_config quick = { .election_ms = 1000 };
+static const char *const status_commands[] = { "status", "cluster status" };
+
 static void
-peer_responds(int format)
+peer_responds(void)
 {
 	struct buf bytes = { 0 };
 
 	assert_int_equal(wire_encode_fields(WIRE_FORWARDED,
-	    (const struct wire_field[]){ { "code", value_string_c("OK") },
-	    { "result", json(m.f, "{\"format\":%d}", format) }, { NULL } },
+	    (const struct wire_field[]){ { "code", value_string_c("OK") }, { NULL } },
 	    STR(""), &bytes, &m.f->diag), OK);
-	m.sent_done(OK, (const unsigned char *)bytes.data, bytes.len,
-	    m.sent_data);
+	m.sent_done(OK, (const unsigned char *)bytes.data, bytes.len, m.sent_data);
 	buf_fini(&bytes);
 }
-
-static const struct controller_config quick = { .election_ms = 1000 };
-static const char *const status_commands[] = { "status", "cluster status" };
 
 /* The status waits for a running election. */
 static void
@@ -519,7 +516,7 @@ status_waits_for_an_election(void **state)
 		assert_int_equal(m.response.n, 0);
 		m.leader = 2;
 		fire_timer();
-		peer_responds(0); /* confirms the leadership */
+		peer_responds(); /* confirms the leadership */
 		if (i == 1) /* the status request to member 2 */
 			m.sent_done(ERR_TIMEOUT, NULL, 0, m.sent_data);
 		expect_outcome(OK, NULL);
@@ -562,38 +559,6 @@ partitioned_leader_reports_no_leader(void **state)
 			m.sent_done(ERR_TIMEOUT, NULL, 0, m.sent_data);
 		expect_outcome(OK, NULL);
 		assert_int_equal(wire_u64_or(m.response.result, "leader", 9), 0);
-	}
-}
-
-/* An older member would exit when it reaches such a command. */
-static void
-command_needs_support_from_all_members(void **state)
-{
-	static const struct {
-		const char *cmd;
-		int since;
-		enum err code; /* result when all members support it */
-	} rows[] = {
-		{ "restore", STATE_ENTRY_NOTIFICATIONS, ERR_NOTFOUND },
-		{ "restore put", STATE_ENTRY_NOTIFICATIONS, OK },
-		{ "agent token", STATE_ENTRY_TOKEN, ERR_UNSUPPORTED },
-	};
-
-	UNUSED(state);
-	m.leader = 2;
-	for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
-		const char *text = arena_printf(m.f->arena, "{\"cmd\":\"%s\","
-		    "\"args\":{\"sha256\":\"%064d\",\"size\":9}}",
-		    rows[i].cmd, 7);
-
-		send_command(text, STR("bytes"));
-		peer_responds(rows[i].since - 1);
-		expect_outcome(ERR_REFUSED, "member 2 runs an older version");
-		assert_int_equal(m.n_log, m.n_done);
-		send_command(text, STR("bytes"));
-		peer_responds(rows[i].since);
-		log_apply_all();
-		expect_outcome(rows[i].code, NULL);
 	}
 }
 
@@ -667,7 +632,6 @@ main(void)
 		    status_waits_for_an_election),
 		WITH_HANDLERS(status_responds_in_time_without_a_leader),
 		WITH_HANDLERS(partitioned_leader_reports_no_leader),
-		WITH_HANDLERS(command_needs_support_from_all_members),
 		WITH_HANDLERS(later_restore_chunks_skip_the_version_check),
 		WITH_HANDLERS(
 		    membership_changes_are_audited),

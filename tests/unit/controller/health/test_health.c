@@ -352,10 +352,10 @@ other_region_of_an_agent_needs_a_role_there(void **state)
 	liveness_touch(m.registry, STR("us/n1"), clock_mono_ns());
 	assert_true(report_has("runs in region us"));
 	m.rbac_enforced = true;
-	does(m.f, STATE_GRANT, json(m.f, "{\"principal\":\"1000@1\",\"region\":\"eu\","
+	does(m.f, STATE_GRANT_ROLE, json(m.f, "{\"principal\":\"1000@1\",\"region\":\"eu\","
 	    "\"namespace\":\"mail\",\"role\":\"viewer\"}"));
 	assert_true(report_has("\"healthy\"") && !report_has("web"));
-	does(m.f, STATE_GRANT, json(m.f, "{\"principal\":\"1000@1\",\"region\":\"eu\","
+	does(m.f, STATE_GRANT_ROLE, json(m.f, "{\"principal\":\"1000@1\",\"region\":\"eu\","
 	    "\"namespace\":\"shop\",\"role\":\"viewer\"}"));
 	assert_true(report_has("No agent n1") && !report_has("region us"));
 }
@@ -369,11 +369,11 @@ reached_quota_is_listed_until_a_row_is_deleted(void **state)
 	does(m.f, STATE_PUT_TARGET, json(m.f, "{\"key\":\"" WEB "\",\"spec\":{\"min\":1}}"));
 	does(m.f, STATE_PUT_TARGET, json(m.f, "{\"key\":\"us/a/b/c\",\"spec\":{\"min\":1}}"));
 	for (int i = 0; i < share; i++)
-		does(m.f, STATE_GRANT, json(m.f, "{\"principal\":\"u%d\",\"region\":\"eu\","
+		does(m.f, STATE_GRANT_ROLE, json(m.f, "{\"principal\":\"u%d\",\"region\":\"eu\","
 		    "\"role\":\"viewer\"}", i));
 	assert_string_equal(after(1), "quota_reached");
 	assert_true(report_has("Region eu has reached its quota") && !report_has("\"key\""));
-	does(m.f, STATE_REVOKE, json(m.f, "{\"principal\":\"u0\",\"region\":\"eu\"}"));
+	does(m.f, STATE_REVOKE_ROLE, json(m.f, "{\"principal\":\"u0\",\"region\":\"eu\"}"));
 	assert_string_equal(after(5), "");
 }
 
@@ -408,7 +408,7 @@ limit_is_shown_only_to_its_scope(void **state)
 	limit_reached(LIMIT_ID_METRICS);
 	assert_string_equal(after(1), "quota_reached quota_reached quota_reached");
 	m.rbac_enforced = true;
-	does(m.f, STATE_GRANT, json(m.f, "{\"principal\":\"1000@1\",\"region\":\"eu\","
+	does(m.f, STATE_GRANT_ROLE, json(m.f, "{\"principal\":\"1000@1\",\"region\":\"eu\","
 	    "\"namespace\":\"shop\",\"role\":\"viewer\"}"));
 	assert_true(report_has("forecast checkpoints"));
 	assert_false(report_has("CPU time") || report_has("disk space"));
@@ -494,7 +494,7 @@ tripping_circuit_is_one_problem_until_it_is_forced(void **state)
 	assert_string_equal(after(6), "");
 	circuit.state = ROW_OPEN;
 	assert_string_equal(after(1), "circuit_open");
-	does(m.f, STATE_FORCE_CIRCUIT, json(m.f, "{\"key\":\"" PAY "\",\"state\":\"closed\"}"));
+	does(m.f, STATE_OVERRIDE_CIRCUIT, json(m.f, "{\"key\":\"" PAY "\",\"state\":\"closed\"}"));
 	assert_false(report_has("circuit_open"));
 }
 

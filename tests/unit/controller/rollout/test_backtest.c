@@ -88,7 +88,7 @@ push_version(const char *replicas)
 			     archive)
 			     ->code,
 	    OK);
-	does(m.f, STATE_PUT_BUNDLE,
+	does(m.f, STATE_PUSH_BUNDLE,
 	    json(m.f,
 		"{\"region\":\"eu\",\"sha256\":\"%s\",\"size\":%zu,"
 		"\"activate\":true,\"rules\":{%s}}",
@@ -259,7 +259,7 @@ large_evidence_is_shortened_to_fit_a_command(void **state)
 	struct rollout_judgment judgment = { .verdict = ROW_VERDICT_PENDING };
 	struct arena *arena = arena_new();
 	struct row_rollout_comparison stored;
-	struct args_note_rollout args;
+	struct args_record_comparison args;
 	struct value rows[10];
 
 	UNUSED(state);
@@ -268,8 +268,8 @@ large_evidence_is_shortened_to_fit_a_command(void **state)
 	judgment.comparison = ROW_WRITE(arena, rollout_comparison, .seconds = value_int(7),
 	    .outcomes = value_array(rows, ARRAY_LEN(rows)), .checkpoint = rows[0]);
 	assert_int_equal(rollout_build_commands(STR("eu"), &(struct row_rollout){ .known = true },
-	    &judgment, true, arena, commands), 1);
-	args_note_rollout_read(commands[0].args, &args);
+	    &judgment, arena, commands), 1);
+	args_record_comparison_read(commands[0].args, &args);
 	row_rollout_comparison_read(args.comparison, &stored);
 	assert_int_equal(stored.seconds, 7);
 	assert_int_equal(stored.outcomes.len, 5);

@@ -278,7 +278,7 @@ denied_write_is_audited(void **state)
 	    "change requires the role author in all regions");
 	assert_int_equal(tries, 0);
 	c = logged();
-	assert_int_equal(c.kind, STATE_AUDIT);
+	assert_int_equal(c.kind, STATE_RECORD_EVENT);
 	assert_true(str_eq_c(c.principal, "1000@1"));
 	assert_text(c.args, "event", "refused");
 	send_command("{\"cmd\":\"question\"}", STR(""));
@@ -491,7 +491,7 @@ forwarded_request_is_authorized(void **state)
 	UNUSED(state);
 	assert_text(peer_sends_as("change", "granted"), "code", "DENIED");
 	log_apply_all();
-	does(m.f, STATE_GRANT, args);
+	does(m.f, STATE_GRANT_ROLE, args);
 	assert_text(peer_sends_as("change", "granted"), "code", "OK");
 }
 

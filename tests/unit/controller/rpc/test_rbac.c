@@ -9,33 +9,33 @@ static const struct role_commands {
 	const char *commands[64];
 } required_roles[] = {
 	{ ROW_VIEWER, { "status", "cluster status", "member status", "member health",
-	    "bundle list", "bundle show", "bundle pull list", "resource status",
+	    "bundle list", "bundle show", "bundle source list", "resource status",
 	    "target list",
 	    "target show", "target find",
 	    "circuit list", "circuit show", "data list", "data show", "data history",
 	    "decisions", "audit list", "explain", "agent list",
-	    "region list", "role list", "key list", "notify list", "read", "watch",
-	    "history", "history named", "history signals", "report", "rollout list",
+	    "region list", "role list", "signing-key list", "notify list", "read", "watch",
+	    "history", "history blob", "history metrics", "report", "rollout list",
 	    "health", "health local",
 	    "dashboard overview", "dashboard overview local", "dashboard objects", "dashboard history",
 	    "dashboard agents", "dashboard bundles", "dashboard files", "pki revocations",
 	    "audit verify" } },
 	{ ROW_OPERATOR, { "bundle rollback", "rollout pause", "rollout abort",
-	    "target pause", "target set",
-	    "target resume", "circuit force", "circuit release", "data rollback" } },
+	    "target override",
+	    "target release", "circuit override", "circuit release", "data rollback" } },
 	{ ROW_AUTHOR, { "bundle push", "rollout start", "rollout resume",
 	    "rollout approve", "rollout promote",
-	    "bundle pull", "bundle pull stop", "bundle activate", "target put",
+	    "bundle source set", "bundle source delete", "bundle activate", "target put",
 	    "target delete", "circuit put", "circuit delete", "data put",
-	    "data dry-run", "data approve", "data reject", "target check", "circuit check",
-	    "data pull", "data delete", "bundle delete", "bundle dry-run" } },
-	{ ROW_ADMIN, { "role grant", "role revoke", "key put", "key delete",
+	    "data approve", "data reject", "target check", "circuit check",
+	    "data source set", "data delete", "bundle delete" } },
+	{ ROW_ADMIN, { "role grant", "role revoke", "signing-key add", "signing-key delete",
 	    "notify add", "notify delete", "notify test",
 	    "region set", "region delete", "agent delete", "agent lease",
 	    "agent register", "backup", "backup read", "restore put",
 	    "restore", "cluster add", "cluster remove",
-	    "cluster transfer", "cluster recover", "agent token",
-	    "agent enrol", "pki revoke", "pki forget", "backup audit" } },
+	    "cluster transfer-leader", "cluster recover", "agent token",
+	    "agent enroll", "pki revoke", "pki forget", "backup audit" } },
 };
 
 static int
@@ -80,7 +80,7 @@ find_command(const char *name)
 static void
 grant(struct fixture *f, const char *who, const char *region, int role)
 {
-	does(f, STATE_GRANT, json(f, "{\"principal\":\"%s\",\"region\":\"%s\","
+	does(f, STATE_GRANT_ROLE, json(f, "{\"principal\":\"%s\",\"region\":\"%s\","
 	    "\"role\":\"%s\"}", who, region, row_enum_name(ROW_ENUM_role, role)));
 }
 
@@ -171,10 +171,10 @@ revoke_removes_all_roles_of_a_principal(void **state)
 	grant(f, "ann", "eu", ROW_ADMIN);
 	grant(f, "ann", "us", ROW_VIEWER);
 	grant(f, "ann@1", "*", ROW_VIEWER);
-	does(f, STATE_REVOKE, json(f, "{\"principal\":\"ann\"}"));
+	does(f, STATE_REVOKE_ROLE, json(f, "{\"principal\":\"ann\"}"));
 	check(f, find_command("status"), "ann", "{}", false);
 	check(f, find_command("status"), "ann@1", "{}", true);
-	assert_int_equal(apply(f, STATE_REVOKE,
+	assert_int_equal(apply(f, STATE_REVOKE_ROLE,
 	    json(f, "{\"principal\":\"ann\"}"))->code, ERR_NOTFOUND);
 }
 
@@ -192,17 +192,17 @@ namespace_role_covers_only_its_objects(void **state)
 	struct fixture *f = *state;
 	const struct state_access *access;
 
-	does(f, STATE_GRANT, json(f, "{\"principal\":\"ann\",\"region\":\"eu\","
+	does(f, STATE_GRANT_ROLE, json(f, "{\"principal\":\"ann\",\"region\":\"eu\","
 	    "\"namespace\":\"shop\",\"role\":\"admin\"}"));
-	does(f, STATE_GRANT, json(f, "{\"principal\":\"ann\",\"region\":\"*\","
+	does(f, STATE_GRANT_ROLE, json(f, "{\"principal\":\"ann\",\"region\":\"*\","
 	    "\"namespace\":\"web\",\"role\":\"viewer\"}"));
 	access = rbac_load(&m.replica, &ann, f->arena);
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++)
 		if (state_access_can_read(access, str_from_c(cases[i].path)) != cases[i].visible)
 			fail_msg("%s", cases[i].path);
-	does(f, STATE_REVOKE, json(f, "{\"principal\":\"ann\",\"namespace\":\"web\"}"));
+	does(f, STATE_REVOKE_ROLE, json(f, "{\"principal\":\"ann\",\"namespace\":\"web\"}"));
 	assert_int_equal(rbac_load(&m.replica, &ann, f->arena)->grants.n, 1);
-	does(f, STATE_REVOKE, json(f, "{\"principal\":\"ann\",\"region\":\"eu\"}"));
+	does(f, STATE_REVOKE_ROLE, json(f, "{\"principal\":\"ann\",\"region\":\"eu\"}"));
 	assert_null(rbac_highest_role(&m.replica, &ann));
 }
 
@@ -216,7 +216,7 @@ socket_owner_is_always_admin(void **state)
 	assert_string_equal(rbac_highest_role(&m.replica, &principal), "admin");
 	principal.owner = false; /* the same name, but not on the Unix socket */
 	assert_string_equal(rbac_highest_role(&m.replica, &principal), "viewer");
-	does(f, STATE_REVOKE, json(f, "{\"principal\":\"root@1\"}"));
+	does(f, STATE_REVOKE_ROLE, json(f, "{\"principal\":\"root@1\"}"));
 	assert_null(rbac_highest_role(&m.replica, &principal));
 	grant(f, "root@1", "eu", ROW_OPERATOR);
 	grant(f, "root@1", "us", ROW_AUTHOR);
@@ -235,7 +235,7 @@ the_last_grant_in_a_region_counts(void **state)
 	row = row_of(f, STATE_TABLE_GRANT, "ann/eu");
 	assert_text(row, "role", "viewer");
 	assert_text(row, "user", "1000@1");
-	does(f, STATE_REVOKE, json(f, "{\"principal\":\"ann\",\"region\":\"eu\"}"));
+	does(f, STATE_REVOKE_ROLE, json(f, "{\"principal\":\"ann\",\"region\":\"eu\"}"));
 	assert_false(value_defined(row_of(f, STATE_TABLE_GRANT, "ann/eu")));
 }
 

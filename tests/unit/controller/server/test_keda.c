@@ -115,7 +115,7 @@ expect_error(enum grpc_status status, const char *text)
 static void
 set_replicas(unsigned replicas)
 {
-	does(m.f, STATE_PIN_TARGET, json(m.f, "{\"key\":\"" KEY "\","
+	does(m.f, STATE_OVERRIDE_TARGET, json(m.f, "{\"key\":\"" KEY "\","
 	    "\"replicas\":%u}", replicas));
 }
 
@@ -226,13 +226,13 @@ operator_needs_a_role_in_the_region(void **state)
 	call_method(keda_is_active, REFERENCE "\x1a\f\n\x06region\x12\x02" "eu");
 	expect_error(GRPC_PERMISSION_DENIED,
 	    "requires the role viewer in region eu");
-	does(m.f, STATE_GRANT, json(m.f, "{\"principal\":\"ann\","
+	does(m.f, STATE_GRANT_ROLE, json(m.f, "{\"principal\":\"ann\","
 	    "\"region\":\"eu\",\"role\":\"viewer\"}"));
 	call_method(keda_stream_is_active,
 	    REFERENCE "\x1a\f\n\x06region\x12\x02"
 		      "eu");
 	expect_message("\b\x01", 2);
-	does(m.f, STATE_REVOKE, json(m.f, "{\"principal\":\"ann\","
+	does(m.f, STATE_REVOKE_ROLE, json(m.f, "{\"principal\":\"ann\","
 	    "\"region\":\"eu\"}"));
 	poll_once();
 	expect_error(GRPC_PERMISSION_DENIED, "ann has no role");

@@ -145,12 +145,11 @@ damaged_state_reads_as_zero(void **state)
 	arena_free(arena);
 }
 
-/* An older format is decoded; a newer one is rejected with its number. */
 static void
 newer_format_is_rejected(void **state)
 {
-	static const char *const newer[] = { "{\"format\": 4}",
-		"{\"format\": \"2\"}", "{\"format\": 0}",
+	static const char *const newer[] = { "{\"format\": 2}",
+		"{\"format\": \"1\"}", "{\"format\": 0}",
 		"{\"format\": 1e300}" };
 	struct arena *arena = arena_new();
 	struct scale_memory m;
@@ -158,12 +157,6 @@ newer_format_is_rejected(void **state)
 	struct value v;
 
 	UNUSED(state);
-	assert_int_equal(value_from_json(arena,
-	    STR("{\"activation\": 4, \"last\": 5, \"slots\": [[7, 5, 5]]}"),
-	    NULL, &v, NULL), OK);
-	assert_int_equal(scale_memory_read(v, &m, NULL), OK);
-	assert_true(m.used && m.has_last);
-	assert_int_equal(m.n_slots, 1);
 	for (size_t i = 0; i < ARRAY_LEN(newer); i++) {
 		struct diag diag = { 0 };
 

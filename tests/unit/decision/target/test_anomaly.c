@@ -188,7 +188,7 @@ baseline_is_written_hourly(void **state)
 		assert_true(!value_defined(w.result.row) || w.result.memory_only);
 	}
 	assert_int_equal(written, 6); /* The first hour began earlier. */
-	/* No baseline is stored while a member does not support it. */
+	/* A simulation stores no baseline. */
 	w.tick.store_baselines = false;
 	w.tick.period_ns = 3600 * NS_PER_S;
 	hours(&w, 2);

@@ -426,31 +426,6 @@ similar_records_are_compressed_across_batches(void **state)
 }
 
 static void
-uncompressed_batch_of_earlier_version_is_continued(void **state)
-{
-	struct place *place = *state;
-	struct history_record record = new_decision(place, "eu/a/deployment/web", STR("1"));
-	struct buf records = { 0 }, file = { 0 };
-	unsigned char digest[SHA256_SIZE];
-	char path[HISTORY_PATH_MAX];
-
-	record.number = 1;
-	record_put(&record, &records);
-	sha256_bytes(records.data, records.len, digest);
-	buf_add_c(&file, "RGHB");
-	buf_add_u32(&file, (uint32_t)records.len);
-	buf_add(&file, digest, 8);
-	buf_add_str(&file, buf_str(&records));
-	history_path(place->history, 1, false, path);
-	assert_int_equal(file_write(path, file.data, file.len, NULL), OK);
-	buf_fini(&records);
-	buf_fini(&file);
-	reopen(place, &roomy);
-	add(place, "eu/a/deployment/web", "2");
-	expect(place, &(struct history_query){ .from_ns = 0 }, "1 2");
-}
-
-static void
 failed_write_leaves_a_gap_record(void **state)
 {
 	struct place *place = *state;
@@ -505,7 +480,6 @@ main(void)
 		T(blob_survives_until_its_record_arrives),
 		T(unavailable_blob_is_not_requested_again),
 		T(similar_records_are_compressed_across_batches),
-		T(uncompressed_batch_of_earlier_version_is_continued),
 		T(failed_write_leaves_a_gap_record),
 		T(reclaim_deletes_only_what_is_needed),
 		T(corrupt_segment_is_skipped),

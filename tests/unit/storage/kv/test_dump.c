@@ -120,32 +120,18 @@ update_digest(struct buf *dump)
 	    (unsigned char *)dump->data + dump->len - SHA256_SIZE);
 }
 
-/* The old format had fewer tables and different size accounting. */
 static void
-old_format_dump_is_restored(void **state)
+dump_with_more_tables_is_refused(void **state)
 {
 	enum { STAMP = 8, BYTES = STAMP + 20, TABLES = BYTES + 16 + 32 };
 	char *dirs[2] = { temporary_dir(), temporary_dir() };
 	struct store *one = open_store(dirs[0]), *two = open_store(dirs[1]);
-	struct store_stamp a, b;
 	struct buf dump = { 0 };
 	struct diag diag = { 0 };
 
 	UNUSED(state);
 	fill(one, 9, 30, 'a');
 	dump_of(one, &dump);
-	for (int i = STORE_AUDIT_INDEX; i > STORE_DATA; i--)
-		dump.len -= 1 + strlen(store_table_name((enum store_table)i)) +
-		    8;
-	put_number(&dump, STAMP, 4, 1);
-	put_number(&dump, BYTES, 8, 12345);
-	put_number(&dump, TABLES, 4, STORE_DATA);
-	update_digest(&dump);
-	assert_int_equal(store_dump_check(buf_str(&dump), NULL), OK);
-	assert_int_equal(store_restore(two, buf_str(&dump), NULL), OK);
-	a = stamp_of(one);
-	b = stamp_of(two);
-	assert_memory_equal(&a, &b, sizeof(a));
 	put_number(&dump, TABLES, 4, STORE__COUNT);
 	update_digest(&dump);
 	assert_int_equal(store_restore(two, buf_str(&dump), &diag),
@@ -511,7 +497,7 @@ main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(restore_reproduces_the_dump),
 		cmocka_unit_test(corrupt_dump_keeps_old_state),
-		cmocka_unit_test(old_format_dump_is_restored),
+		cmocka_unit_test(dump_with_more_tables_is_refused),
 		cmocka_unit_test(forged_dump_is_refused),
 		cmocka_unit_test(
 		    killed_restore_is_atomic),

@@ -661,43 +661,6 @@ damaged_row_is_neither_returned_nor_absent(void **state)
 	}
 }
 
-/* Writes the rows without checksums, as earlier versions did. */
-static void
-database_without_checksums_is_converted(void **state)
-{
-	char *dir = temporary_dir(), text[3000];
-	struct store *store = open_store(dir);
-	struct store_stamp before = { 0 }, after;
-	struct buf bytes = { 0 };
-	MDB_txn *txn;
-
-	UNUSED(state);
-	memset(text, 'v', sizeof(text));
-	assert_int_equal(mdb_txn_begin(store->env.env, NULL, 0, &txn), 0);
-	for (uint32_t i = 0; i < 1000; i++) {
-		struct str key = str_from((const char *)&i, sizeof(i));
-		size_t len = i * 7 % sizeof(text);
-
-		stamp_add(&before, STORE_TARGET, key, str_from(text, len), &bytes);
-		assert_int_equal(mdb_put(txn, store->env.tables[STORE_TARGET],
-		    &(MDB_val){ sizeof(i), &i }, &(MDB_val){ len, text }, 0), 0);
-	}
-	buf_clear(&bytes);
-	stamp_encode(&before, &bytes);
-	assert_int_equal(mdb_put(txn, store->env.tables[STORE_META],
-	    &(MDB_val){ 5, (char[]){ "stamp" } }, &(MDB_val){ bytes.len, bytes.data }, 0), 0);
-	assert_int_equal(mdb_txn_commit(txn), 0);
-	for (int round = 0; round < 2; round++) {
-		store_close(store);
-		store = open_store(dir);
-		after = stamp_of(store);
-		assert_memory_equal(&before, &after, sizeof(before));
-	}
-	buf_fini(&bytes);
-	store_close(store);
-	remove_dir(dir);
-}
-
 int
 main(void)
 {
@@ -706,7 +669,6 @@ main(void)
 		cmocka_unit_test(
 		    low_space_write_waits_for_old_views),
 		cmocka_unit_test(damaged_row_is_neither_returned_nor_absent),
-		cmocka_unit_test(database_without_checksums_is_converted),
 		cmocka_unit_test(rows_persist_across_reopen),
 		cmocka_unit_test(power_failure_undoes_only_whole_commits),
 		cmocka_unit_test(abort_discards_writes),

@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "storage/raft/checksum_file.h"
 #include "storage/raft/member_file.h"
 
 static const unsigned char cluster_id[CLUSTER_ID_SIZE] = "the cluster's id";
@@ -124,31 +125,6 @@ acked_indexes_are_saved_separately(void **state)
 }
 
 static void
-old_format_is_loaded(void **state)
-{
-	static const char text[] = "regent-member 1\n"
-	    "cluster 00112233445566778899aabbccddeeff\nid 3\n"
-	    "incarnation 00112233445566778899aabbccddeeff\nstarts 4\n"
-	    "peer 2 07070707070707070707070707070707 5 77\n";
-	struct member loaded;
-	char path[80];
-
-	UNUSED(state);
-	snprintf(path, sizeof(path), "%s/member", dir);
-	assert_int_equal(file_write_atomic(path, text, strlen(text), NULL), OK);
-	assert_int_equal(member_load(&loaded, dir, NULL), OK);
-	assert_true(loaded.legacy_format);
-	assert_int_equal(loaded.phase, MEMBER_HEALTHY);
-	assert_int_equal(loaded.peers[0].acked, 77);
-	assert_int_equal(loaded.peers[0].starts, 5);
-	/* The peer's previous run is unknown, so it is accepted. */
-	member = loaded;
-	memcpy(claim.cluster_id, loaded.cluster_id, CLUSTER_ID_SIZE);
-	claim.to = 3;
-	assert_int_equal(check(&(bool){ false }, NULL), OK);
-}
-
-static void
 forced_recovery_invalidates_peers(void **state)
 {
 	struct member loaded;
@@ -237,17 +213,16 @@ uninitialized_directory_is_refused(void **state)
 	assert_int_equal(file_remove_tree(path, NULL), OK);
 }
 
+#define ZEROS "00000000000000000000000000000000"
+#define REST "incarnation " ZEROS "\nstarts 1\nlives " ZEROS ZEROS ZEROS ZEROS "\nphase 0 0\n"
+
 static void
 damaged_file_is_reported(void **state)
 {
 	static const char *const texts[] = {
 		"", "regent-member 1\n", "regent-member 1\ncluster x\nid 1\n",
-		"regent-member 1\ncluster 00000000000000000000000000000000\n"
-		"id 0\nincarnation 00000000000000000000000000000000\n"
-		"starts 1\n",
-		"regent-member 1\ncluster 00000000000000000000000000000000\n"
-		"id 1\nincarnation 00000000000000000000000000000000\n"
-		"starts 1\npeer 2\n",
+		"regent-member 1\ncluster " ZEROS "\nid 0\n" REST,
+		"regent-member 1\ncluster " ZEROS "\nid 1\n" REST "peer 2\n",
 	};
 	struct member loaded;
 	char path[80];
@@ -255,8 +230,11 @@ damaged_file_is_reported(void **state)
 	UNUSED(state);
 	snprintf(path, sizeof(path), "%s/member", dir);
 	for (size_t i = 0; i < ARRAY_LEN(texts); i++) {
-		assert_int_equal(file_write_atomic(path, texts[i],
-		    strlen(texts[i]), NULL), OK);
+		struct buf text = { 0 };
+
+		buf_add_c(&text, texts[i]);
+		assert_int_equal(checksum_file_save(path, &text, NULL), OK);
+		buf_fini(&text);
 		assert_int_equal(member_load(&loaded, dir, NULL), ERR_CORRUPT);
 	}
 	assert_int_equal(file_write_atomic(path, "regent-member 9\n", 16, NULL),
@@ -419,7 +397,6 @@ main(void)
 	const struct CMUnitTest tests[] = {
 		TEST(member_file_round_trips),
 		TEST(acked_indexes_are_saved_separately),
-		TEST(old_format_is_loaded),
 		TEST(forced_recovery_invalidates_peers),
 		TEST(removed_id_can_be_reused),
 		TEST(member_list_round_trips),

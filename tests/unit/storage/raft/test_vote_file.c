@@ -51,7 +51,7 @@ expect(uint64_t term, uint64_t voted_for, bool mended)
 	struct vote vote;
 	bool was_mended;
 
-	assert_int_equal(vote_open(dir, false, &vote, &was_mended, NULL), OK);
+	assert_int_equal(vote_open(dir, &vote, &was_mended, NULL), OK);
 	assert_int_equal(vote.term, term);
 	assert_int_equal(vote.voted_for, voted_for);
 	assert_int_equal(was_mended, mended);
@@ -89,7 +89,7 @@ damaged_vote_file_is_reported(void **state)
 
 	UNUSED(state);
 	write_metadata(1, 5, 9, 2);
-	assert_int_equal(vote_open(dir, false, &read, &mended, &diag),
+	assert_int_equal(vote_open(dir, &read, &mended, &diag),
 	    ERR_CORRUPT);
 	assert_non_null(strstr(diag.text, "/vote is gone"));
 	assert_int_equal(vote_save(dir, &vote, NULL), OK);
@@ -99,25 +99,10 @@ damaged_vote_file_is_reported(void **state)
 	assert_int_equal(file_write_atomic(path, bytes.data, bytes.len, NULL),
 	    OK);
 	buf_fini(&bytes);
-	assert_int_equal(vote_open(dir, false, &read, &mended, &diag),
+	assert_int_equal(vote_open(dir, &read, &mended, &diag),
 	    ERR_CORRUPT);
 	assert_non_null(strstr(diag.text, "/vote is damaged"));
 	assert_non_null(strstr(diag.text, "regentd rejoin"));
-}
-
-static void
-legacy_directory_is_upgraded(void **state)
-{
-	struct vote vote;
-	bool mended;
-
-	UNUSED(state);
-	write_metadata(1, 5, 9, 2);
-	write_metadata(2, 6, 10, 3);
-	assert_int_equal(vote_open(dir, true, &vote, &mended, NULL), OK);
-	assert_int_equal(vote.term, 10);
-	assert_false(mended);
-	expect(10, 3, false);
 }
 
 int
@@ -127,7 +112,6 @@ main(void)
 	const struct CMUnitTest tests[] = {
 		TEST(vote_file_overrides_metadata),
 		TEST(damaged_vote_file_is_reported),
-		TEST(legacy_directory_is_upgraded),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -288,7 +288,7 @@ upload(struct fixture *f, char c, size_t size)
 static inline void
 push(struct fixture *f, const char *region, char c, bool activate)
 {
-	does(f, STATE_PUT_BUNDLE, json(f, "{\"region\":\"%s\",\"sha256\":"
+	does(f, STATE_PUSH_BUNDLE, json(f, "{\"region\":\"%s\",\"sha256\":"
 	    "\"%s\",\"size\":1000,\"activate\":%s,\"note\":\"%c\"}", region,
 	    upload(f, c, 1000), activate ? "true" : "false", c));
 }

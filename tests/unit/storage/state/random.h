@@ -88,9 +88,9 @@ random_document(struct fixture *f, struct rng *rng,
 	if (kind == STATE_PUT_DATA)
 		more = arena_printf(f->arena, ",\"sha256\":\"%s\",\"size\":10%s",
 		    hex, rng_below(rng, 2) ? "" : ",\"source_revision\":3");
-	else if (kind == STATE_PULL_DATA)
+	else if (kind == STATE_SET_DATA_SOURCE)
 		more = ",\"url\":\"http://a/\",\"every_ns\":5000000000";
-	else if (kind == STATE_NOTE_PULL)
+	else if (kind == STATE_RECORD_DATA_ERROR)
 		more = arena_printf(f->arena, ",\"source_revision\":%d,\"error\":\"e\"",
 		    (int)rng_below(rng, 20));
 	else if (kind == STATE_APPROVE_DATA)
@@ -106,10 +106,10 @@ static inline struct value
 random_pull(struct fixture *f, struct rng *rng, enum state_command_kind kind,
     const char *region)
 {
-	if (kind == STATE_PULL_BUNDLE)
+	if (kind == STATE_SET_BUNDLE_SOURCE)
 		return json(f, "{\"region\":\"%s\",\"url\":\"http://a/\","
 		    "\"every_ns\":5000000000}", region);
-	if (kind == STATE_STOP_BUNDLE)
+	if (kind == STATE_DELETE_BUNDLE_SOURCE)
 		return json(f, "{\"region\":\"%s\"}", region);
 	return json(f, "{\"region\":\"%s\",\"source_revision\":%llu,\"error\":\"e\"}",
 	    region, (unsigned long long)wire_u64_or(wire_get(row_of(f,
@@ -133,21 +133,20 @@ random_rollout(struct fixture *f, struct rng *rng, enum state_command_kind kind,
 		    (const char *[]){ "on", "off", "bundle" }[to]);
 	if (kind == STATE_APPROVE_ROLLOUT || kind == STATE_PROMOTE_ROLLOUT)
 		return json(f, "{\"region\":\"%s\",\"note\":\"n\"}", own);
-	if (kind == STATE_TURN_ROLLOUT && rng_below(rng, 2))
-		return json(f, "{\"region\":\"%s\",\"to\":\"%s\",\"next\":%s,\"text\":\"t\","
+	if (kind == STATE_RECORD_VERDICT)
+		return json(f, "{\"region\":\"%s\",\"to\":\"%s\",\"text\":\"t\","
 		    "\"activation\":%llu,\"step\":\"%s\",\"verdict\":\"%s\"}", region,
-		    phases[to], to == 0 ? "true" : "false", (unsigned long long)row.activation,
+		    phases[to], (unsigned long long)row.activation,
 		    row_enum_name(ROW_ENUM_step, (int)row.step),
 		    row_enum_name(ROW_ENUM_verdict, ROW_VERDICT_PASSED + (int)to));
 	if (kind == STATE_START_ROLLOUT)
 		return json(f, "{\"region\":\"%s\",\"version\":%d,"
 		    "\"rules\":{\"shadow\":\"%ds\",\"canary_percent\":50}%s}", own,
 		    1 + (int)rng_below(rng, 5), (int)rng_below(rng, 2),
-		    to == 0 ? "" : ",\"judged\":true,\"staging\":{}");
-	if (kind == STATE_TURN_ROLLOUT)
-		return json(f, "{\"region\":\"%s\",\"to\":\"%s\",\"next\":%s,"
-		    "\"note\":\"n\"}", region, phases[rng_below(rng, 3)],
-		    rng_below(rng, 2) ? "true" : "false");
+		    to == 0 ? "" : ",\"staging\":{}");
+	if (kind != STATE_RECORD_COMPARISON)
+		return json(f, "{\"region\":\"%s\",\"note\":\"n\"%s}", region,
+		    kind == STATE_RESUME_ROLLOUT && to != 0 ? ",\"next\":true" : "");
 	return json(f, "{\"region\":\"%s\",\"activation\":%llu,\"step\":"
 	    "\"shadow\",\"comparison\":{\"seconds\":%d}}", region,
 	    (unsigned long long)wire_u64_or(rollout, "activation", 1),
@@ -170,7 +169,7 @@ random_target(struct fixture *f, struct rng *rng, enum state_command_kind kind,
 {
 	int min = (int)rng_below(rng, 4), max = min + (int)rng_below(rng, 9);
 
-	if (kind == STATE_PIN_TARGET)
+	if (kind == STATE_OVERRIDE_TARGET)
 		return random_pin(f, rng, target);
 	return json(f, "{\"key\":\"%s\",\"spec\":{\"min\":%d,\"max\":%d%s}}",
 	    target, min, max, rng_below(rng, 3) ?
@@ -194,7 +193,7 @@ random_lease(struct fixture *f, struct rng *rng, enum state_command_kind kind,
 	uint64_t token = wire_u64_or(wire_get(row, "lease"), "token", 0);
 
 	token += rng_below(rng, 6) == 0;
-	if (kind == STATE_LEASE_TARGET)
+	if (kind == STATE_GRANT_LEASE)
 		return json(f, "{\"key\":\"%s\",\"agent\":\"a%d\","
 		    "\"token\":%llu,\"hold_ms\":1000}", target,
 		    (int)rng_below(rng, 4), (unsigned long long)token);
@@ -208,7 +207,7 @@ of_circuit(struct fixture *f, enum state_command_kind kind, const char *circuit)
 {
 	return json(f, "{\"key\":\"%s\"%s}", circuit,
 	    kind == STATE_PUT_CIRCUIT ? ",\"spec\":{\"service\":\"s\"}" :
-	    kind == STATE_FORCE_CIRCUIT ?
+	    kind == STATE_OVERRIDE_CIRCUIT ?
 	    ",\"state\":\"open\",\"for_ns\":9000000000" : "");
 }
 
@@ -217,7 +216,7 @@ random_sign_key(struct fixture *f, struct rng *rng,
     enum state_command_kind kind, const char *region)
 {
 	return json(f, "{\"region\":\"%s\",\"name\":\"k%d\"%s}", region,
-	    (int)rng_below(rng, 3), kind == STATE_PUT_KEY ? ",\"alg\":"
+	    (int)rng_below(rng, 3), kind == STATE_ADD_SIGNING_KEY ? ",\"alg\":"
 	    "\"ES256\",\"pem\":\"-----BEGIN PUBLIC KEY-----\"" : "");
 }
 
@@ -228,19 +227,18 @@ random_role(struct fixture *f, struct rng *rng, enum state_command_kind kind,
 {
 	const char *who = rng_below(rng, 2) ? "ann" : "root@1";
 
-	if (kind == STATE_REVOKE && rng_below(rng, 2))
+	if (kind == STATE_REVOKE_ROLE && rng_below(rng, 2))
 		return json(f, "{\"principal\":\"%s\"}", who);
 	return json(f, "{\"principal\":\"%s\",\"region\":\"%s\"%s}", who, region,
-	    kind == STATE_GRANT ? ",\"role\":\"viewer\"" : "");
+	    kind == STATE_GRANT_ROLE ? ",\"role\":\"viewer\"" : "");
 }
 
 static inline struct value
 random_activation(struct fixture *f, struct rng *rng,
     enum state_command_kind kind, const char *region)
 {
-	if (kind == STATE_ROLLBACK)
-		return json(f, "{\"region\":\"%s\"%s}", region,
-		    rng_below(rng, 2) ? ",\"restore\":true" : "");
+	if (kind == STATE_ROLLBACK_BUNDLE)
+		return json(f, "{\"region\":\"%s\"}", region);
 	return json(f, "{\"region\":\"%s\",\"version\":%d}", region,
 	    1 + (int)rng_below(rng, 5));
 }
@@ -262,7 +260,7 @@ random_token(struct fixture *f, struct rng *rng, enum state_command_kind kind)
 {
 	int n = (int)rng_below(rng, 4), key = (int)rng_below(rng, 2);
 
-	if (kind == STATE_PUT_TOKEN)
+	if (kind == STATE_CREATE_JOIN_TOKEN)
 		return json(f, "{\"agent\":\"a%d\",\"region\":\"eu\","
 		    "\"proof\":\"%064d\",\"for_ns\":9000000000}", n, n);
 	return json(f, "{\"agent\":\"a%d\",\"region\":\"eu\",\"proof\":"
@@ -273,29 +271,29 @@ static inline struct value
 random_other(struct fixture *f, struct rng *rng, enum state_command_kind kind,
     const char *region)
 {
-	if (kind == STATE_PUT_REVOCATION || kind == STATE_DELETE_REVOCATION)
+	if (kind == STATE_REVOKE_CERTIFICATE || kind == STATE_DELETE_REVOCATION)
 		return json(f, "{\"key\":\"%s\"}",
 		    rng_below(rng, 2) ? "member/2" : "agent/eu/a1");
-	if (kind == STATE_PUT_RECEIVER || kind == STATE_DELETE_RECEIVER)
+	if (kind == STATE_ADD_RECEIVER || kind == STATE_DELETE_RECEIVER)
 		return json(f, "{\"region\":\"%s\",\"name\":\"r\"%s}", region,
-		    kind == STATE_PUT_RECEIVER ? ",\"webhook\":\"u\",\"format\":\"json\"" : "");
-	if (kind == STATE_NOTE_RECEIVER)
+		    kind == STATE_ADD_RECEIVER ? ",\"webhook\":\"u\",\"format\":\"json\"" : "");
+	if (kind == STATE_RECORD_DELIVERY)
 		return json(f, "{\"region\":\"*\",\"name\":\"r\",\"created\":%llu,"
 		    "\"delivery\":{},\"incidents\":[{\"number\":1%s}]}",
 		    (unsigned long long)wire_u64_or(row_of(f, STATE_TABLE_RECEIVER, "*/r"),
 			"created", 0),
 		    rng_below(rng, 2) ? ",\"problem\":{}" : "");
-	if (kind == STATE_RECOVER)
+	if (kind == STATE_RECOVER_CLUSTER)
 		return json(f, "{\"member\":1}");
-	if (kind == STATE_AUDIT)
+	if (kind == STATE_RECORD_EVENT)
 		return json(f, "{\"event\":\"e\"}");
-	if (kind == STATE_RESTORE) /* placeholder; random_entry() handles restores */
+	if (kind == STATE_RESTORE_BACKUP) /* placeholder; random_entry() handles restores */
 		return json(f, "{\"sha256\":\"%064d\",\"size\":9}", 7);
-	if (kind == STATE_GRANT || kind == STATE_REVOKE)
+	if (kind == STATE_GRANT_ROLE || kind == STATE_REVOKE_ROLE)
 		return random_role(f, rng, kind, region);
-	if (kind == STATE_PUT_KEY || kind == STATE_DELETE_KEY)
+	if (kind == STATE_ADD_SIGNING_KEY || kind == STATE_DELETE_SIGNING_KEY)
 		return random_sign_key(f, rng, kind, region);
-	if (kind == STATE_PUT_TOKEN || kind == STATE_USE_TOKEN)
+	if (kind == STATE_CREATE_JOIN_TOKEN || kind == STATE_USE_JOIN_TOKEN)
 		return random_token(f, rng, kind);
 	return json(f, "{\"to\":%lld,\"by_ns\":%d000000000}", (long long)f->now,
 	    1 + (int)rng_below(rng, 9));
@@ -327,36 +325,38 @@ random_command(struct fixture *f, struct rng *rng)
 		body = str_from(arena_memdup(f->arena, bytes, 10), 10);
 		args = json(f, "{\"sha256\":\"%s\",\"chunk\":0}", hex);
 		break;
-	case STATE_PUT_BUNDLE:
+	case STATE_PUSH_BUNDLE:
 		args = json(f, "{\"region\":\"%s\",\"sha256\":\"%s\","
 		    "\"size\":10,\"activate\":%s}", region, hex,
 		    rng_below(rng, 2) ? "true" : "false");
 		break;
-	case STATE_ACTIVATE:
-	case STATE_ROLLBACK:
+	case STATE_ACTIVATE_BUNDLE:
+	case STATE_ROLLBACK_BUNDLE:
 		args = random_activation(f, rng, kind, region);
 		break;
 	case STATE_PUT_TARGET:
-	case STATE_PIN_TARGET:
+	case STATE_OVERRIDE_TARGET:
 		args = random_target(f, rng, kind, target);
 		break;
 	case STATE_RELEASE_TARGET: case STATE_DELETE_TARGET:
 		args = json(f, "{\"key\":\"%s\"}", target);
 		break;
 	case STATE_PUT_CIRCUIT: case STATE_DELETE_CIRCUIT:
-	case STATE_RELEASE_CIRCUIT: case STATE_FORCE_CIRCUIT:
+	case STATE_RELEASE_CIRCUIT: case STATE_OVERRIDE_CIRCUIT:
 		args = of_circuit(f, kind, circuit);
 		break;
 	case STATE_PUT_DATA: case STATE_DELETE_DATA:
 	case STATE_ROLLBACK_DATA: case STATE_APPROVE_DATA: case STATE_REJECT_DATA:
-	case STATE_PULL_DATA:
-	case STATE_NOTE_PULL:
+	case STATE_SET_DATA_SOURCE:
+	case STATE_RECORD_DATA_ERROR:
 		args = random_document(f, rng, kind, region, hex);
 		break;
-	case STATE_PULL_BUNDLE: case STATE_STOP_BUNDLE: case STATE_NOTE_BUNDLE:
+	case STATE_SET_BUNDLE_SOURCE: case STATE_DELETE_BUNDLE_SOURCE:
+	case STATE_RECORD_BUNDLE_ERROR:
 		args = random_pull(f, rng, kind, region);
 		break;
-	case STATE_START_ROLLOUT: case STATE_TURN_ROLLOUT: case STATE_NOTE_ROLLOUT:
+	case STATE_START_ROLLOUT: case STATE_RECORD_VERDICT: case STATE_RECORD_COMPARISON:
+	case STATE_PAUSE_ROLLOUT: case STATE_RESUME_ROLLOUT: case STATE_ABORT_ROLLOUT:
 	case STATE_APPROVE_ROLLOUT: case STATE_PROMOTE_ROLLOUT: case STATE_SET_REGION:
 		args = random_rollout(f, rng, kind, region);
 		break;
@@ -365,18 +365,14 @@ random_command(struct fixture *f, struct rng *rng)
 	case STATE_REGISTER_AGENT:
 		args = random_agent(f, rng);
 		break;
-	case STATE_LEASE_TARGET: case STATE_DONE_TARGET:
+	case STATE_GRANT_LEASE: case STATE_RECORD_ACTUATION:
 		args = random_lease(f, rng, kind, target);
 		break;
 	case STATE_DELETE_AGENT: case STATE_DELETE_REGION:
 	case STATE_DELETE_BUNDLE:
 		args = random_removal(f, rng, kind);
 		break;
-	case STATE_GRANT: case STATE_REVOKE: case STATE_PUT_KEY:
-	case STATE_DELETE_KEY: case STATE_PUT_TOKEN: case STATE_USE_TOKEN:
-	case STATE_PUT_REVOCATION: case STATE_DELETE_REVOCATION:
-	case STATE_PUT_RECEIVER: case STATE_DELETE_RECEIVER: case STATE_NOTE_RECEIVER:
-	case STATE_REWIND: case STATE_AUDIT: case STATE_RESTORE: case STATE_RECOVER:
+	default:
 		args = random_other(f, rng, kind, region);
 		break;
 	}
@@ -395,7 +391,7 @@ random_restore(struct fixture *f, struct str commands[2])
 	sha256_hex(file.p, file.len, hex);
 	commands[0] = command(f, STATE_PUT_CHUNK,
 	    json(f, "{\"sha256\":\"" STATE_RESTORE_BLOB "\",\"chunk\":0}"), file, "", 0);
-	commands[1] = command(f, STATE_RESTORE,
+	commands[1] = command(f, STATE_RESTORE_BACKUP,
 	    json(f, "{\"sha256\":\"%s\",\"size\":%zu}", hex, file.len), STR(""),
 	    "", 0);
 }

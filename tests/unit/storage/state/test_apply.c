@@ -185,7 +185,7 @@ rollback_invalidates_pending_decision(void **state)
 	push(f, "*", 'b', true);
 	put_target(f, CHECKOUT, 1, 10);
 	activation = number_of(f, STATE_TABLE_ACTIVE, "*", "activation");
-	two[0] = command(f, STATE_ROLLBACK, json(f, "{\"region\":\"*\"}"),
+	two[0] = command(f, STATE_ROLLBACK_BUNDLE, json(f, "{\"region\":\"*\"}"),
 	    STR(""), "", 0);
 	two[1] = command(f, STATE_DECIDE,
 	    decision(f, revision_of(f), activation, 10, 8), STR(""), "", 0);
@@ -280,7 +280,7 @@ override_invalidates_older_circuit_decision(void **state)
 	assert_string_equal(decide(f, circuit_row(f, 1, 1, "{\"state\":"
 	    "\"open\",\"opens\":1,\"open_until\":99,\"frozen\":{\"e\":1}}")),
 	    "");
-	does(f, STATE_FORCE_CIRCUIT, json(f, "{\"key\":\"" PAYMENTS "\","
+	does(f, STATE_OVERRIDE_CIRCUIT, json(f, "{\"key\":\"" PAYMENTS "\","
 	    "\"state\":\"closed\",\"note\":\"deploy\"}"));
 	assert_string_equal(decide(f, circuit_row(f, 2, 2,
 	    "{\"state\":\"half_open\",\"generation\":1}")),
@@ -356,7 +356,7 @@ zones_have_separate_breakers(void **state)
 	zones = wire_get(row_of(f, STATE_TABLE_CIRCUIT, PAYMENTS), "zones");
 	assert_int_equal(zones.len, 1);
 	/* An override also blocks decisions for zones. */
-	does(f, STATE_FORCE_CIRCUIT, json(f, "{\"key\":\"" PAYMENTS "\","
+	does(f, STATE_OVERRIDE_CIRCUIT, json(f, "{\"key\":\"" PAYMENTS "\","
 	    "\"state\":\"closed\"}"));
 	row = row_of(f, STATE_TABLE_CIRCUIT, PAYMENTS);
 	revision = wire_u64_or(row, "revision", 0);
@@ -450,7 +450,7 @@ audit_log_is_hash_chained(void **state)
 	put_target(f, CHECKOUT, 1, 10);
 	assert_int_equal(apply(f, STATE_DELETE_TARGET,
 	    json(f, "{\"key\":\"eu/a/b/c\"}"))->code, ERR_NOTFOUND);
-	does(f, STATE_AUDIT, json(f, "{\"event\":\"refused\",\"text\":"
+	does(f, STATE_RECORD_EVENT, json(f, "{\"event\":\"refused\",\"text\":"
 	    "\"bundle does not compile\"}"));
 	put_circuit(f, PAYMENTS);
 	view = view_of(f);
@@ -500,8 +500,8 @@ repeated_registration_updates_only_time(void **state)
 	assert_int_equal(wire_i64_or(second, "first", 0),
 	    wire_i64_or(first, "first", 1));
 	does(f, STATE_REGISTER_AGENT,
-	    json(f, "{\"agent\":\"a1\",\"region\":\"us\"}"));
-	assert_text(row_of(f, STATE_TABLE_AGENT, "a1"), "region", "us");
+	    json(f, "{\"agent\":\"a1\",\"region\":\"eu\",\"program\":\"new\"}"));
+	assert_text(row_of(f, STATE_TABLE_AGENT, "a1"), "program", "new");
 	assert_int_equal(status_of(f).revision, 2);
 }
 
@@ -509,7 +509,7 @@ repeated_registration_updates_only_time(void **state)
 static enum err
 admit_grant(struct fixture *f, const char *space, bool namespaced)
 {
-	const struct state_command c = { .kind = STATE_GRANT, .namespaced = namespaced,
+	const struct state_command c = { .kind = STATE_GRANT_ROLE, .namespaced = namespaced,
 		.args = json(f, "{\"principal\":\"ann\",\"region\":\"eu\",\"namespace\":\"%s\","
 		"\"role\":\"viewer\"}", space) };
 	struct quota_reservation reservation = { 0 };
@@ -530,7 +530,7 @@ namespace_cannot_take_all_rows(void **state)
 	for (int i = 0; i < STATE_GRANTS_MAX * 3 / 4; i++) {
 		if (i == STATE_GRANTS_MAX * 3 / 4 - 1)
 			assert_int_equal(admit_grant(f, "blog", true), OK);
-		does(f, STATE_GRANT, json(f, "{\"principal\":\"u%d\",\"region\":\"eu\","
+		does(f, STATE_GRANT_ROLE, json(f, "{\"principal\":\"u%d\",\"region\":\"eu\","
 		    "\"namespace\":\"blog\",\"role\":\"viewer\"}", i));
 	}
 	assert_int_equal(admit_grant(f, "blog", true), ERR_LIMIT);
@@ -578,7 +578,7 @@ scale_to_seven(struct fixture *f, int i)
 static struct str
 small_change(struct fixture *f, int i)
 {
-	return command(f, STATE_FORCE_CIRCUIT, json(f, "{\"key\":\"" PAYMENTS
+	return command(f, STATE_OVERRIDE_CIRCUIT, json(f, "{\"key\":\"" PAYMENTS
 	    "\",\"state\":\"%s\",\"note\":\"%0100d\"}", i % 2 == 0 ? "open" :
 	    "closed", i), STR(""), "d", (uint64_t)i + 1);
 }
@@ -787,7 +787,7 @@ failed_entry_aborts_its_transaction(void **state)
 	assert_int_equal(state_apply(f->state, 1, 1, bytes, &results, &f->diag),
 	    OK);
 	state_results_free(results);
-	assert_int_equal(state_apply(f->state, 2, 1, STR("\1\2\3"), &results,
+	assert_int_equal(state_apply(f->state, 2, 1, STR("\2\2\3"), &results,
 	    &f->diag), ERR_VERSION);
 	assert_int_equal(state_commit(f->state, &f->diag), OK);
 	after = status_of(f);

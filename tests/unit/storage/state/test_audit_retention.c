@@ -5,7 +5,7 @@
 
 enum { RETENTION_S = 100, FLOOD_MAX = 1500 };
 
-/* Encodes a command as a current leader proposes it. Only root bypasses RBAC, and
+/* Encodes a command as a leader proposes it. Only root bypasses RBAC, and
  * a user whose name starts with "team" has a role in only one namespace. */
 static struct str
 command_as(struct fixture *f, const char *user, uint64_t elapsed_s,
@@ -21,7 +21,6 @@ command_as(struct fixture *f, const char *user, uint64_t elapsed_s,
 	struct str encoded;
 
 	assert_int_equal(state_command_encode(&c, &bytes, &f->diag), OK);
-	assert_int_equal(bytes.data[0], STATE_ENTRY_SECURITY);
 	encoded = str_from(arena_memdup(f->arena, bytes.data, bytes.len), bytes.len);
 	buf_fini(&bytes);
 	return encoded;
@@ -96,7 +95,7 @@ flood_of_many_regions_leaves_space_to_revoke(void **state)
 
 	for (int i = 0; i < STATE_REGIONS_MAX; i++)
 		flood(f, "oli", arena_printf(f->arena, "r%d", i));
-	assert_int_equal(run_as(f, "ann", 0, STATE_PUT_REVOCATION,
+	assert_int_equal(run_as(f, "ann", 0, STATE_REVOKE_CERTIFICATE,
 	    json(f, "{\"key\":\"operator/oli\"}")), OK);
 }
 
@@ -125,7 +124,7 @@ denied_requests_cannot_fill_a_region(void **state)
 
 	flood(f, "team0", "eu/blog");
 	for (int i = 0; i < 3; i++)
-		while (run_as(f, arena_printf(f->arena, "team%d", i), 0, STATE_AUDIT, json(f,
+		while (run_as(f, arena_printf(f->arena, "team%d", i), 0, STATE_RECORD_EVENT, json(f,
 		    "{\"event\":\"refused\",\"text\":\"%01000d\"}", 0)) == OK)
 			;
 	assert_true(flood(f, "sre", "eu/shop") > 200);
@@ -141,7 +140,7 @@ overrides_have_room_and_displace_no_other_change(void **state)
 	flood(f, "ole", "eu");
 	n_changes = verified(f).n;
 	for (int i = 0; i < 200; i++)
-		assert_int_equal(run_as(f, "oli", 0, i % 2 == 0 ? STATE_PIN_TARGET :
+		assert_int_equal(run_as(f, "oli", 0, i % 2 == 0 ? STATE_OVERRIDE_TARGET :
 		    STATE_RELEASE_TARGET, json(f, "{\"key\":\"eu/a/deployment/web\",%s"
 		    "\"note\":\"%01000d\"}", i % 2 == 0 ? "\"replicas\":2," : "", 0)), OK);
 	assert_int_equal(verified(f).last + 1, n_changes + 200);
@@ -156,18 +155,15 @@ only_elapsed_time_expires_records(void **state)
 	struct fixture *f = *state;
 	int64_t now = f->now;
 
-	put_target(f, CHECKOUT, 1, 2); /* in the previous entry format */
-	assert_int_equal(verified(f).n, 1);
-	assert_text(row_of(f, STATE_TABLE_AUDIT, "0"), "region", "(none)");
 	assert_int_equal(change(f, "ann", "eu", 0), OK);
 	f->now += 1000000000 * NS_PER_S;
 	assert_int_equal(change(f, "ann", "eu", RETENTION_S - 1), OK);
 	f->now = now;
-	assert_int_equal(run_as(f, "root@1", 0, STATE_REWIND,
+	assert_int_equal(run_as(f, "root@1", 0, STATE_REWIND_CLOCK,
 	    json(f, "{\"to\":%lld,\"by_ns\":1}", (long long)now)), OK);
-	assert_int_equal(verified(f).n, 4);
+	assert_int_equal(verified(f).n, 3);
 	assert_int_equal(change(f, "uma", "us", 1), OK);
-	assert_int_equal(verified(f).first, 2);
+	assert_int_equal(verified(f).first, 1);
 	assert_int_equal(verified(f).n, 3);
 }
 
@@ -230,7 +226,7 @@ random_change(struct fixture *f, struct rng *rng, bool busy)
 	bool overrides = rng_below(rng, 5) == 0;
 	uint64_t elapsed_s = busy || rng_below(rng, 10) != 0 ? 0 : rng_below(rng, RETENTION_S);
 
-	return command_as(f, user, elapsed_s, overrides ? STATE_PIN_TARGET : STATE_PUT_TARGET,
+	return command_as(f, user, elapsed_s, overrides ? STATE_OVERRIDE_TARGET : STATE_PUT_TARGET,
 	    json(f, "{\"key\":\"%s/deployment/web\",%s,\"note\":\"%0*d\"}", key,
 		overrides ? "\"replicas\":2" : "\"spec\":{\"min\":1,\"max\":9}",
 		900 + (int)rng_below(rng, 100), 0));

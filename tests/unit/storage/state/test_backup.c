@@ -12,8 +12,8 @@ restore(struct fixture *f, struct str file)
 		    "{\"sha256\":\"%s\",\"chunk\":%zu}", STATE_RESTORE_BLOB,
 		    at / STATE_CHUNK_SIZE), str_from(file.p + at,
 		    MIN(file.len - at, (size_t)STATE_CHUNK_SIZE)))->code, OK);
-	return apply(f, STATE_RESTORE, json(f, "{\"sha256\":\"%s\","
-	    "\"size\":%zu}", hex, file.len));
+	return apply(f, STATE_RESTORE_BACKUP, json(f, "{\"sha256\":\"%s\","
+	    "\"size\":%zu,\"restore_roles\":true}", hex, file.len));
 }
 
 static void
@@ -54,17 +54,16 @@ fill(struct fixture *f)
 	put_circuit(f, PAYMENTS);
 	does(f, STATE_PUT_TARGET, json(f, "{\"key\":\"us/a/b/c\",\"spec\":"
 	    "{\"min\":1,\"max\":9," LABELS "}}"));
-	does(f, STATE_PIN_TARGET, json(f,
+	does(f, STATE_OVERRIDE_TARGET, json(f,
 	    "{\"key\":\"us/a/b/c\",\"replicas\":7,\"note\":\"held\"}"));
 	puts_document(f, "eu", "calendar/days", "[1, 2]");
-	does(f, STATE_GRANT, json(f, "{\"principal\":\"ann\",\"region\":\"*\","
+	does(f, STATE_GRANT_ROLE, json(f, "{\"principal\":\"ann\",\"region\":\"*\","
 	    "\"role\":\"admin\"}"));
 	does(f, STATE_REGISTER_AGENT, json(f, "{\"agent\":\"n1\","
 	    "\"region\":\"us\",\"labels\":{\"rack\":\"a\"},"
 	    "\"actuates\":[\"*\"]}"));
-	does(f, STATE_REGISTER_AGENT, json(f, "{\"agent\":\"n1\",\"region\":\"ap\","
-	    "\"shared_id\":true}"));
-	does(f, STATE_LEASE_TARGET, json(f, "{\"key\":\"us/a/b/c\","
+	does(f, STATE_REGISTER_AGENT, json(f, "{\"agent\":\"n1\",\"region\":\"ap\"}"));
+	does(f, STATE_GRANT_LEASE, json(f, "{\"key\":\"us/a/b/c\","
 	    "\"agent\":\"n1\",\"token\":0,\"hold_ms\":5000}"));
 }
 
@@ -159,7 +158,7 @@ restore_reverts_changes_and_advances_counters(void **state)
 	put_target(f, "asia/a/b/later", 1, 2);
 	push(f, "eu", 'c', true);
 	puts_document(f, "eu", "calendar/days", "[3]");
-	does(f, STATE_REVOKE, json(f, "{\"principal\":\"ann\"}"));
+	does(f, STATE_REVOKE_ROLE, json(f, "{\"principal\":\"ann\"}"));
 	before = status_of(f);
 	must_restore(f, file);
 	after = status_of(f);
@@ -189,10 +188,10 @@ restore_keeps_current_replicas_and_leases(void **state)
 
 	fill(f);
 	file = backup_of(f, &made);
-	does(f, STATE_PIN_TARGET, json(f, "{\"key\":\"" CHECKOUT "\","
+	does(f, STATE_OVERRIDE_TARGET, json(f, "{\"key\":\"" CHECKOUT "\","
 	    "\"replicas\":8}"));
 	does(f, STATE_RELEASE_TARGET, json(f, "{\"key\":\"" CHECKOUT "\"}"));
-	does(f, STATE_PIN_TARGET,
+	does(f, STATE_OVERRIDE_TARGET,
 	    json(f, "{\"key\":\"us/a/b/c\",\"replicas\":3}"));
 	lease = wire_get(row_of(f, STATE_TABLE_TARGET, "us/a/b/c"), "lease");
 	must_restore(f, file);
@@ -218,9 +217,11 @@ only_an_unexpired_set_restores_its_count(void **state)
 	for (size_t i = 0; i < ARRAY_LEN(overrides); i++) {
 		struct str file;
 
-		does(f, STATE_PIN_TARGET, json(f, "{\"key\":\"" CHECKOUT "\"%s}", overrides[i]));
+		does(f, STATE_OVERRIDE_TARGET,
+		    json(f, "{\"key\":\"" CHECKOUT "\"%s}", overrides[i]));
 		file = backup_of(f, &made);
-		does(f, STATE_PIN_TARGET, json(f, "{\"key\":\"" CHECKOUT "\",\"replicas\":8}"));
+		does(f, STATE_OVERRIDE_TARGET,
+		    json(f, "{\"key\":\"" CHECKOUT "\",\"replicas\":8}"));
 		must_restore(f, file); /* Each command takes a second. */
 		row_target_read(row_of(f, STATE_TABLE_TARGET, CHECKOUT), &target);
 		assert_int_equal(target.desired, 8);
@@ -254,10 +255,10 @@ stop_of_a_later_region_keeps_its_stream(void **state)
 	fill(f);
 	file = backup_of(f, &made);
 	put_target(f, "asia/a/b/later", 1, 2);
-	does(f, STATE_PIN_TARGET, json(f, "{\"key\":\"asia/*/*/*\"}"));
+	does(f, STATE_OVERRIDE_TARGET, json(f, "{\"key\":\"asia/*/*/*\"}"));
 	must_restore(f, file);
 	/* A stop is accepted only for a region that has a stream. */
-	does(f, STATE_PIN_TARGET, json(f, "{\"key\":\"asia/a/*/*\"}"));
+	does(f, STATE_OVERRIDE_TARGET, json(f, "{\"key\":\"asia/a/*/*\"}"));
 }
 
 static struct state_feed

@@ -11,7 +11,7 @@ pushed_bundle_is_read_back(void **state)
 	struct buf bytes = { 0 };
 	uint64_t size;
 
-	does(f, STATE_PUT_BUNDLE, json(f, "{\"region\":\"eu\",\"sha256\":"
+	does(f, STATE_PUSH_BUNDLE, json(f, "{\"region\":\"eu\",\"sha256\":"
 	    "\"%s\",\"size\":%d,\"files\":[\"a.rego\"],\"note\":\"first\"}",
 	    sha256, SIZE));
 	assert_int_equal(wire_u64_or(f->results->items[0].value, "version",
@@ -47,20 +47,20 @@ missing_or_wrong_chunks_are_refused(void **state)
 	const char *sha256 = upload(f, 'x', 2 * STATE_CHUNK_SIZE);
 	const struct state_result *r;
 
-	r = apply(f, STATE_PUT_BUNDLE, json(f, "{\"region\":\"eu\","
+	r = apply(f, STATE_PUSH_BUNDLE, json(f, "{\"region\":\"eu\","
 	    "\"sha256\":\"%s\",\"size\":%d}", sha256,
 	    2 * STATE_CHUNK_SIZE + 1));
 	assert_int_equal(r->code, ERR_NOTFOUND);
 	assert_string_equal(r->text,
 	    "chunk 2 of 3 is missing");
-	r = apply(f, STATE_PUT_BUNDLE, json(f, "{\"region\":\"eu\","
+	r = apply(f, STATE_PUSH_BUNDLE, json(f, "{\"region\":\"eu\","
 	    "\"sha256\":\"%s\",\"size\":%d}", sha256,
 	    2 * STATE_CHUNK_SIZE - 1));
 	assert_int_equal(r->code, ERR_INVAL);
 	assert_int_equal(apply_body(f, STATE_PUT_CHUNK, json(f,
 	    "{\"sha256\":\"%s\",\"chunk\":1}", sha256),
 	    STR("other bytes"))->code, OK);
-	r = apply(f, STATE_PUT_BUNDLE, json(f, "{\"region\":\"eu\","
+	r = apply(f, STATE_PUSH_BUNDLE, json(f, "{\"region\":\"eu\","
 	    "\"sha256\":\"%s\",\"size\":%d}", sha256, STATE_CHUNK_SIZE + 11));
 	assert_int_equal(r->code, ERR_INVAL);
 	assert_non_null(strstr(r->text, "have SHA-256"));
@@ -74,33 +74,34 @@ rollback_creates_new_activation(void **state)
 	struct value row;
 	uint64_t before;
 
-	assert_int_equal(apply(f, STATE_ROLLBACK,
+	assert_int_equal(apply(f, STATE_ROLLBACK_BUNDLE,
 	    json(f, "{\"region\":\"eu\"}"))->code, ERR_NOTFOUND);
 	push(f, "eu", 'a', true);
-	assert_int_equal(apply(f, STATE_ROLLBACK,
+	assert_int_equal(apply(f, STATE_ROLLBACK_BUNDLE,
 	    json(f, "{\"region\":\"eu\"}"))->code, ERR_NOTFOUND);
 	push(f, "eu", 'b', false);
 	push(f, "eu", 'c', true);
 	before = number_of(f, STATE_TABLE_ACTIVE, "eu", "activation");
 	assert_int_equal(number_of(f, STATE_TABLE_ACTIVE, "eu", "version"), 3);
-	does(f, STATE_ROLLBACK, json(f, "{\"region\":\"eu\"}"));
+	does(f, STATE_ROLLBACK_BUNDLE, json(f, "{\"region\":\"eu\"}"));
 	row = row_of(f, STATE_TABLE_ACTIVE, "eu");
 	assert_int_equal(wire_u64_or(row, "version", 0), 1);
 	assert_int_equal(wire_u64_or(row, "previous", 0), 3);
 	assert_true(wire_u64_or(row, "activation", 0) > before);
 	assert_text(row, "kind", "rollback");
 	/* Version 1 has no predecessor, although 3 was active before. */
-	assert_int_equal(apply(f, STATE_ROLLBACK,
+	assert_int_equal(apply(f, STATE_ROLLBACK_BUNDLE,
 	    json(f, "{\"region\":\"eu\"}"))->code, ERR_NOTFOUND);
-	assert_int_equal(apply(f, STATE_ROLLBACK,
-	    json(f, "{\"region\":\"eu\",\"version\":2}"))->code, ERR_INVAL);
-	does(f, STATE_ACTIVATE, json(f,
+	does(f, STATE_ACTIVATE_BUNDLE, json(f,
 	    "{\"region\":\"eu\",\"version\":3}"));
-	does(f, STATE_ROLLBACK, json(f,
-	    "{\"region\":\"eu\",\"version\":2}"));
+	/* Version 2 was never active. */
+	assert_int_equal(apply(f, STATE_ROLLBACK_BUNDLE,
+	    json(f, "{\"region\":\"eu\",\"version\":2}"))->code, ERR_REFUSED);
+	does(f, STATE_ROLLBACK_BUNDLE, json(f,
+	    "{\"region\":\"eu\",\"version\":1}"));
 	assert_int_equal(number_of(f, STATE_TABLE_ACTIVE, "eu", "version"),
-	    2);
-	assert_int_equal(apply(f, STATE_ACTIVATE,
+	    1);
+	assert_int_equal(apply(f, STATE_ACTIVATE_BUNDLE,
 	    json(f, "{\"region\":\"eu\",\"version\":9}"))->code,
 	    ERR_NOTFOUND);
 }
@@ -118,10 +119,10 @@ step(struct fixture *f, const char *region, const char *what)
 		push(f, region, 'a', what[0] == '+');
 		return OK;
 	case 'a':
-		return apply(f, STATE_ACTIVATE, json(f, "{\"region\":\"%s\","
+		return apply(f, STATE_ACTIVATE_BUNDLE, json(f, "{\"region\":\"%s\","
 		    "\"version\":%s}", region, version))->code;
 	default:
-		return apply(f, STATE_ROLLBACK, json(f, "{\"region\":\"%s\","
+		return apply(f, STATE_ROLLBACK_BUNDLE, json(f, "{\"region\":\"%s\","
 		    "\"version\":%s}", region, version))->code;
 	}
 }
@@ -164,7 +165,7 @@ rollbacks_follow_activation_history(void **state)
 		    { 1, 2, 1, 2, 1, 2, 0 } },
 		/* Rollbacks to explicit versions. */
 		{ { "+", "-", "+", "+", "r2", "r", "r" },
-		    { 1, 1, 3, 4, 2, 1, 0 } },
+		    { 1, 1, 3, 4, 0, 3, 1 } },
 		{ { "+", "+", "+", "+", "r2", "r", "r" },
 		    { 1, 2, 3, 4, 2, 1, 0 } },
 		{ { "+", "+", "a1", "r2", "r9", "r2", "r" },
@@ -217,7 +218,7 @@ activating_active_version_changes_nothing(void **state)
 
 	push(f, "eu", 'a', true);
 	revision = status_of(f).revision;
-	does(f, STATE_ACTIVATE, json(f, "{\"region\":\"eu\",\"version\":1}"));
+	does(f, STATE_ACTIVATE_BUNDLE, json(f, "{\"region\":\"eu\",\"version\":1}"));
 	assert_int_equal(status_of(f).revision, revision);
 	assert_int_equal(wire_u64_or(f->results->items[0].value, "activation",
 	    0), revision);
@@ -297,12 +298,13 @@ abandoned_uploads_are_deleted(void **state)
 	rows = status_of(f).rows;
 	(void)upload(f, 'Z', 1000);
 	assert_int_equal(status_of(f).rows, rows);
-	assert_int_equal(apply(f, STATE_PUT_BUNDLE, json(f, "{\"region\":"
+	assert_int_equal(apply(f, STATE_PUSH_BUNDLE, json(f, "{\"region\":"
 	    "\"eu\",\"sha256\":\"%s\",\"size\":1000}", first))->code,
 	    ERR_NOTFOUND);
 	f->now += 2 * STATE_UPLOAD_S * NS_PER_S;
 	(void)upload(f, 'Y', 1000);
-	assert_int_equal(status_of(f).rows, rows - 2 * (STATE_UPLOADS_MAX - 1));
+	/* The failed push added the totals of the audit log. */
+	assert_int_equal(status_of(f).rows, rows + 1 - 2 * (STATE_UPLOADS_MAX - 1));
 }
 
 #define T(name) cmocka_unit_test_setup_teardown(name, setup, teardown)

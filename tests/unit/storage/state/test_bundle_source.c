@@ -4,7 +4,7 @@
 static uint64_t
 pull(struct fixture *f, const char *url)
 {
-	does(f, STATE_PULL_BUNDLE, json(f, "{\"region\":\"eu\",\"url\":\"%s\","
+	does(f, STATE_SET_BUNDLE_SOURCE, json(f, "{\"region\":\"eu\",\"url\":\"%s\","
 	    "\"every_ns\":60000000000}", url));
 	return status_of(f).revision;
 }
@@ -19,7 +19,7 @@ row(struct fixture *f)
 static enum err
 push_fetched(struct fixture *f, char c, uint64_t revision)
 {
-	return apply(f, STATE_PUT_BUNDLE, json(f, "{\"region\":\"eu\","
+	return apply(f, STATE_PUSH_BUNDLE, json(f, "{\"region\":\"eu\","
 	    "\"sha256\":\"%s\",\"size\":1000,\"activate\":true,\"source_revision\":%llu}",
 	    upload(f, c, 1000), (unsigned long long)revision))->code;
 }
@@ -35,14 +35,14 @@ source_records_last_fetched_digest(void **state)
 	/* The active bundle is not fetched again. */
 	revision = pull(f, "http://x/");
 	assert_text(row(f), "sha256", a);
-	does(f, STATE_NOTE_BUNDLE, json(f, "{\"region\":\"eu\",\"source_revision\":%llu,"
+	does(f, STATE_RECORD_BUNDLE_ERROR, json(f, "{\"region\":\"eu\",\"source_revision\":%llu,"
 	    "\"error\":\"404\"}", (unsigned long long)revision));
 	assert_text(wire_get(row(f), "error"), "text", "404");
 	assert_int_equal(push_fetched(f, 'b', revision), OK);
 	assert_text(row(f), "sha256", b);
 	assert_false(value_defined(wire_get(row(f), "error")));
 	/* A manual rollback leaves the source's row unchanged. */
-	does(f, STATE_ROLLBACK, json(f, "{\"region\":\"eu\"}"));
+	does(f, STATE_ROLLBACK_BUNDLE, json(f, "{\"region\":\"eu\"}"));
 	assert_text(row(f), "sha256", b);
 	assert_text(row_of(f, STATE_TABLE_ACTIVE, "eu"), "sha256", a);
 }
@@ -55,9 +55,9 @@ fetch_from_replaced_source_is_refused(void **state)
 
 	assert_int_equal(push_fetched(f, 'a', first), ERR_CONFLICT);
 	assert_int_equal(push_fetched(f, 'a', second), OK);
-	does(f, STATE_STOP_BUNDLE, json(f, "{\"region\":\"eu\"}"));
+	does(f, STATE_DELETE_BUNDLE_SOURCE, json(f, "{\"region\":\"eu\"}"));
 	assert_int_equal(push_fetched(f, 'b', second), ERR_CONFLICT);
-	assert_int_equal(apply(f, STATE_STOP_BUNDLE,
+	assert_int_equal(apply(f, STATE_DELETE_BUNDLE_SOURCE,
 	    json(f, "{\"region\":\"eu\"}"))->code, ERR_NOTFOUND);
 	assert_int_equal(number_of(f, STATE_TABLE_ACTIVE, "eu", "version"), 1);
 }
@@ -87,10 +87,10 @@ backup_includes_source(void **state)
 	file = backup_of(f, &made);
 	assert_true(file.len <= STATE_CHUNK_SIZE);
 	sha256_hex(file.p, file.len, hex);
-	does(f, STATE_STOP_BUNDLE, json(f, "{\"region\":\"eu\"}"));
+	does(f, STATE_DELETE_BUNDLE_SOURCE, json(f, "{\"region\":\"eu\"}"));
 	assert_int_equal(apply_body(f, STATE_PUT_CHUNK, json(f,
 	    "{\"sha256\":\"%s\",\"chunk\":0}", STATE_RESTORE_BLOB), file)->code, OK);
-	does(f, STATE_RESTORE, json(f, "{\"sha256\":\"%s\",\"size\":%zu}", hex,
+	does(f, STATE_RESTORE_BACKUP, json(f, "{\"sha256\":\"%s\",\"size\":%zu}", hex,
 	    file.len));
 	assert_text(wire_get(row(f), "source"), "url", "http://x/");
 }

@@ -423,7 +423,7 @@ feed_has_revision_of_user_change(void **state)
 
 	put_target(f, CHECKOUT, 1, 9);
 	for (uint64_t revision = 2; revision < 4; revision++) {
-		does(f, STATE_PIN_TARGET,
+		does(f, STATE_OVERRIDE_TARGET,
 		    json(f, "{\"key\":\"" CHECKOUT "\",\"replicas\":4}"));
 		catch_up(f, &eu);
 		changed = wire_get(wire_get(eu.all, "target " CHECKOUT),

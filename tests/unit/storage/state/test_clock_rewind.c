@@ -29,7 +29,7 @@ static void
 rewind_by(struct fixture *f, int64_t by_ns)
 {
 	f->now -= by_ns;
-	does(f, STATE_REWIND, json(f, "{\"to\":%lld,\"by_ns\":%lld}",
+	does(f, STATE_REWIND_CLOCK, json(f, "{\"to\":%lld,\"by_ns\":%lld}",
 	    (long long)f->now, (long long)by_ns));
 }
 
@@ -96,12 +96,12 @@ earlier_override_keeps_its_expiry(void **state)
 	f->now = NOW;
 	put_target(f, CHECKOUT, 1, 10);
 	put_target(f, SEARCH, 1, 10);
-	does(f, STATE_PIN_TARGET,
+	does(f, STATE_OVERRIDE_TARGET,
 	    json(f, "{\"key\":\"" CHECKOUT "\",\"for_ns\":7200000000000}"));
 	until = time_in(wire_get(row_of(f, STATE_TABLE_TARGET, CHECKOUT),
 	    "override"), "until");
 	f->now += HOUR;
-	does(f, STATE_PIN_TARGET,
+	does(f, STATE_OVERRIDE_TARGET,
 	    json(f, "{\"key\":\"" SEARCH "\",\"for_ns\":60000000000}"));
 	later = time_in(wire_get(row_of(f, STATE_TABLE_TARGET, SEARCH), "override"),
 	    "until");

@@ -48,23 +48,23 @@ invalid_argument_is_named_in_error(void **state)
 	    "\"" PAYMENTS "\": a target cannot be of kind circuit");
 	expect_refused(f, STATE_PUT_TARGET, json(f, "{\"key\":\"" CHECKOUT "\","
 	    "\"spec\":{\"x\":\"%s\"}}", long_text), ERR_LIMIT,
-	    "command put_target has 24643 bytes of arguments; the limit is 24576");
-	expect_refused(f, STATE_FORCE_CIRCUIT, json(f, "{\"key\":\"" PAYMENTS "\","
+	    "command put_target has 24659 bytes of arguments; the limit is 24576");
+	expect_refused(f, STATE_OVERRIDE_CIRCUIT, json(f, "{\"key\":\"" PAYMENTS "\","
 	    "\"state\":\"ajar\"}"), ERR_INVAL,
 	    "a circuit can only be forced open or closed");
-	expect_refused(f, STATE_ACTIVATE, json(f, "{\"region\":\"e u\","
+	expect_refused(f, STATE_ACTIVATE_BUNDLE, json(f, "{\"region\":\"e u\","
 	    "\"version\":1}"), ERR_INVAL, "the region \"e u\" must contain "
 	    "only letters, digits, '-', '_' and '.'");
-	expect_refused(f, STATE_PUT_BUNDLE, json(f, "{\"region\":\"eu\","
+	expect_refused(f, STATE_PUSH_BUNDLE, json(f, "{\"region\":\"eu\","
 	    "\"sha256\":\"%064d\",\"size\":99999999}", 1), ERR_LIMIT,
 	    "a bundle must have 1 to 16777216 bytes");
-	expect_refused(f, STATE_PUT_BUNDLE, json(f, "{\"region\":\"eu\","
+	expect_refused(f, STATE_PUSH_BUNDLE, json(f, "{\"region\":\"eu\","
 	    "\"sha256\":\"AB\",\"size\":9}"), ERR_INVAL,
 	    "sha256: expected 64 hexadecimal digits");
 	expect_refused(f, STATE_PUT_CHUNK, json(f, "{\"sha256\":\"%064d\","
 	    "\"chunk\":0}", 1), ERR_INVAL,
 	    "a chunk must have 1 to 65536 bytes, not 0");
-	expect_refused(f, STATE_AUDIT,
+	expect_refused(f, STATE_RECORD_EVENT,
 	    json(f, "{\"event\":\"x\",\"text\":\"%.*s\"}", STATE_NOTE_MAX + 1,
 		long_text),
 	    ERR_LIMIT, "text: at most 1024 bytes are allowed");
@@ -107,26 +107,13 @@ malformed_command_does_not_stop_entry(void **state)
 	assert_int_equal(f->results->items[1].code, OK);
 }
 
-/* Older members can apply entries until a newer feature is used. */
 static void
-entry_uses_lowest_possible_format(void **state)
+entry_has_the_highest_format_of_its_commands(void **state)
 {
-	struct fixture *f = *state;
-	struct value args = json(f, "{\"sha256\":\"%064d\",\"size\":1}", 7);
-	struct value decided = json(f,
-	    "{\"rows\":[{\"kind\":\"target\",\"key\":\"" CHECKOUT
-	    "\",\"revision\":1,\"activation\":0,\"version\":0,\"tick\":1,"
-	    "\"baseline\":\"1 !!\"}]}");
-	struct str commands[2];
+	const struct str commands[] = { STR("\1"), STR("\2"), STR("\1") };
 
-	commands[0] = command(f, STATE_DECIDE, decided, STR(""), "", 0);
-	assert_int_equal(entry(f, commands, 1).p[0], STATE_ENTRY_BASELINE);
-	commands[0] = command(f, STATE_PUT_TARGET, json(f, "{\"key\":\""
-	    CHECKOUT "\",\"spec\":{\"min\":1,\"max\":3}}"), STR(""), "", 0);
-	commands[1] = command(f, STATE_RESTORE, args, STR(""), "", 0);
-	assert_int_equal(entry(f, commands, 1).p[0], STATE_ENTRY_COMMON);
-	assert_int_equal(entry(f, commands, 2).p[0], STATE_ENTRY_RESTORE);
-	assert_int_equal(entry(f, commands, 1).p[0], STATE_ENTRY_COMMON);
+	assert_int_equal(entry(*state, commands, 1).p[0], 1);
+	assert_int_equal(entry(*state, commands, 3).p[0], 2);
 }
 
 /* A corrupt or too new entry returns a fatal error and leaves the state unchanged. */
@@ -144,11 +131,11 @@ corrupt_entry_is_fatal_and_changes_nothing(void **state)
 
 	put_circuit(f, PAYMENTS);
 	before = status_of(f);
-	copy[0] = STATE_ENTRY_FORMAT + 1;
+	copy[0] = REGENT_FORMAT_ENTRY + 1;
 	assert_int_equal(apply_and_commit(f->state, 2, 1, str_from(copy,
 	    bytes.len), &results, &f->diag), ERR_VERSION);
 	assert_non_null(strstr(f->diag.text, "a newer version wrote it"));
-	copy[0] = STATE_ENTRY_FORMAT;
+	copy[0] = REGENT_FORMAT_ENTRY;
 	for (size_t len = 0; len < (unsigned char)bytes.p[4]; len++)
 		assert_int_equal(apply_and_commit(f->state, 2, 1,
 		    str_from(bytes.p, len), &results, &f->diag), ERR_CORRUPT);
@@ -212,11 +199,11 @@ commands_on_one_object_share_a_subject(void **state)
 	uint64_t data = subject(f, STATE_PUT_DATA,
 	    "{\"region\":\"eu\",\"path\":\"a\",\"size\":1}");
 
-	assert_int_equal(put, subject(f, STATE_PIN_TARGET,
+	assert_int_equal(put, subject(f, STATE_OVERRIDE_TARGET,
 	    "{\"key\":\"" CHECKOUT "\",\"replicas\":3}"));
-	assert_int_not_equal(put, subject(f, STATE_PIN_TARGET,
+	assert_int_not_equal(put, subject(f, STATE_OVERRIDE_TARGET,
 	    "{\"key\":\"" CHECKOUT "2\"}"));
-	assert_int_equal(data, subject(f, STATE_PULL_DATA,
+	assert_int_equal(data, subject(f, STATE_SET_DATA_SOURCE,
 	    "{\"region\":\"eu\",\"path\":\"a\",\"url\":\"x\"}"));
 	assert_int_not_equal(data, subject(f, STATE_PUT_DATA,
 	    "{\"region\":\"a\",\"path\":\"eu\"}"));
@@ -235,7 +222,7 @@ main(void)
 		T(invalid_argument_is_named_in_error),
 		T(unknown_command_is_named_in_error),
 		T(malformed_command_does_not_stop_entry),
-		T(entry_uses_lowest_possible_format),
+		T(entry_has_the_highest_format_of_its_commands),
 		T(corrupt_entry_is_fatal_and_changes_nothing),
 		T(batch_respects_entry_size),
 		T(commands_on_one_object_share_a_subject),

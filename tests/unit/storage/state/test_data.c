@@ -53,20 +53,33 @@ regional_document_shadows_global_one(void **state)
 	assert_string_equal(first, second);
 }
 
+static bool
+has_blob(struct fixture *f, struct str sha256)
+{
+	struct state_view *view = view_of(f);
+	struct buf bytes = { 0 };
+	uint64_t size;
+	enum err e = state_bundle_read(view, sha256, 0, 1000, &bytes, &size, NULL);
+
+	state_view_close(view);
+	buf_fini(&bytes);
+	return e == OK;
+}
+
 static void
-replaced_document_frees_its_blob(void **state)
+pruned_version_frees_its_blob(void **state)
 {
 	struct fixture *f = *state;
-	struct state_status before, after;
 	struct value row;
+	struct str first;
 
-	puts_document(f, "*", "a", "1");
-	before = status_of(f);
-	puts_document(f, "*", "a", "2");
-	puts_document(f, "*", "a", "1");
-	after = status_of(f);
-	/* Two audit entries and two feed rows remain. */
-	assert_int_equal(after.rows, before.rows + 4);
+	puts_document(f, "*", "a", "0");
+	first = wire_str_or(document(f, "*/a"), "sha256", STR(""));
+	for (int i = DATA_VERSIONS_MAX; i > 0; i--) {
+		assert_true(has_blob(f, first));
+		puts_document(f, "*", "a", arena_printf(f->arena, "%d", i));
+	}
+	assert_false(has_blob(f, first));
 	assert_string_equal(external(f, "x", NULL), "{\"a\":1}");
 	row = document(f, "*/a");
 	assert_text(row, "user", "1000@1");
@@ -129,7 +142,7 @@ fetch_from_replaced_source_is_refused(void **state)
 	struct value row;
 	const char *more;
 
-	does(f, STATE_PULL_DATA, json(f, "{\"region\":\"*\",\"path\":\"a\","
+	does(f, STATE_SET_DATA_SOURCE, json(f, "{\"region\":\"*\",\"path\":\"a\","
 	    "\"url\":\"http://x/\",\"every_ns\":5000000000}"));
 	assert_string_equal(external(f, "eu", NULL), "{}");
 	row = document(f, "*/a");
@@ -137,7 +150,7 @@ fetch_from_replaced_source_is_refused(void **state)
 	assert_true(pull > 0);
 	more = arena_printf(f->arena, ",\"source_revision\":%llu", pull);
 	assert_int_equal(put_document(f, "*", "a", "1", more)->code, OK);
-	does(f, STATE_NOTE_PULL, json(f, "{\"region\":\"*\",\"path\":\"a\""
+	does(f, STATE_RECORD_DATA_ERROR, json(f, "{\"region\":\"*\",\"path\":\"a\""
 	    "%s,\"error\":\"404\"}", more));
 	row = document(f, "*/a");
 	assert_text(wire_get(row, "error"), "text", "404");
@@ -147,13 +160,13 @@ fetch_from_replaced_source_is_refused(void **state)
 	assert_false(value_defined(wire_get(row, "error")));
 	assert_true(value_defined(wire_get(row, "source")));
 	/* The source has changed, so the old source's fetch is refused. */
-	does(f, STATE_PULL_DATA, json(f, "{\"region\":\"*\",\"path\":\"a\","
+	does(f, STATE_SET_DATA_SOURCE, json(f, "{\"region\":\"*\",\"path\":\"a\","
 	    "\"url\":\"http://y/\",\"every_ns\":5000000000}"));
 	assert_int_equal(put_document(f, "*", "a", "3", more)->code, ERR_CONFLICT);
 	/* A manual put removes the source. */
 	puts_document(f, "*", "a", "4");
 	assert_false(value_defined(wire_get(document(f, "*/a"), "source")));
-	assert_int_equal(apply(f, STATE_NOTE_PULL, json(f, "{\"region\":\"*\","
+	assert_int_equal(apply(f, STATE_RECORD_DATA_ERROR, json(f, "{\"region\":\"*\","
 	    "\"path\":\"a\"%s}", more))->code, ERR_CONFLICT);
 }
 
@@ -177,7 +190,7 @@ static void
 put_version(struct fixture *f, const char *path, int content, bool held)
 {
 	assert_int_equal(put_document(f, "eu", path, arena_printf(f->arena, "%d", content),
-	    held ? ",\"review\":{\"held\":\"harm\"}" : ",\"review\":{}")->code, OK);
+	    held ? ",\"review\":{\"held\":\"harm\"}" : "")->code, OK);
 }
 
 static enum err
@@ -210,7 +223,7 @@ history_is_bounded_and_prefers_applied_versions(void **state)
 {
 	struct fixture *f = *state;
 
-	puts_document(f, "eu", "a", "1"); /* without a version */
+	puts_document(f, "eu", "a", "1");
 	for (int i = 2; i < 40; i++)
 		put_version(f, "a", i, i > 3);
 	assert_int_equal(count_blobs(f), DATA_VERSIONS_MAX);
@@ -233,7 +246,7 @@ deleted_documents_are_bounded_and_go_with_their_region(void **state)
 		const char *path = arena_printf(f->arena, "d%d", i);
 
 		put_version(f, path, i, false);
-		assert_int_equal(change(f, STATE_DELETE_DATA, path, ",\"review\":{}"), OK);
+		assert_int_equal(change(f, STATE_DELETE_DATA, path, ""), OK);
 	}
 	assert_int_equal(count_blobs(f), DATA_DELETED_MAX);
 	does(f, STATE_DELETE_REGION, json(f, "{\"region\":\"eu\"}"));
@@ -246,7 +259,7 @@ rollback_of_deletion_respects_nested_paths(void **state)
 	struct fixture *f = *state;
 
 	put_version(f, "a", 1, false);
-	assert_int_equal(change(f, STATE_DELETE_DATA, "a", ",\"review\":{}"), OK);
+	assert_int_equal(change(f, STATE_DELETE_DATA, "a", ""), OK);
 	put_version(f, "a/b", 2, true);
 	assert_int_equal(change(f, STATE_ROLLBACK_DATA, "a", ""), ERR_CONFLICT);
 	assert_int_equal(change(f, STATE_REJECT_DATA, "a/b", ""), OK);
@@ -263,7 +276,7 @@ main(void)
 		T(history_is_bounded_and_prefers_applied_versions),
 		T(deleted_documents_are_bounded_and_go_with_their_region),
 		T(rollback_of_deletion_respects_nested_paths),
-		T(replaced_document_frees_its_blob),
+		T(pruned_version_frees_its_blob),
 		T(nested_paths_conflict),
 		T(invalid_document_is_refused_before_proposal),
 		T(fetch_from_replaced_source_is_refused),

@@ -137,15 +137,15 @@ deletes_run_in_full_state(void **state)
 		const char *args;
 	} made[] = {
 		{ STATE_REGISTER_AGENT, "{\"agent\":\"n1\",\"region\":\"eu\"}" },
-		{ STATE_GRANT, "{\"principal\":\"ann\",\"region\":\"eu\","
+		{ STATE_GRANT_ROLE, "{\"principal\":\"ann\",\"region\":\"eu\","
 		    "\"role\":\"viewer\"}" },
-		{ STATE_PUT_KEY, "{\"region\":\"eu\",\"name\":\"k\","
+		{ STATE_ADD_SIGNING_KEY, "{\"region\":\"eu\",\"name\":\"k\","
 		    "\"alg\":\"RS256\",\"pem\":"
 		    "\"-----BEGIN PUBLIC KEY-----\"}" },
 	}, gone[] = {
 		{ STATE_DELETE_AGENT, "{\"agent\":\"n1\"}" },
-		{ STATE_REVOKE, "{\"principal\":\"ann\"}" },
-		{ STATE_DELETE_KEY, "{\"region\":\"eu\",\"name\":\"k\"}" },
+		{ STATE_REVOKE_ROLE, "{\"principal\":\"ann\"}" },
+		{ STATE_DELETE_SIGNING_KEY, "{\"region\":\"eu\",\"name\":\"k\"}" },
 		{ STATE_DELETE_BUNDLE, "{\"region\":\"eu\"}" },
 		{ STATE_DELETE_REGION, "{\"region\":\"eu\"}" },
 	};
@@ -178,14 +178,14 @@ revoking_agent_deletes_its_token(void **state)
 	struct fixture *f = *state;
 	const char *agent = "\"agent\":\"a1\",\"region\":\"eu\"";
 
-	does(f, STATE_PUT_TOKEN, json(f, "{%s,\"proof\":\"%064d\","
+	does(f, STATE_CREATE_JOIN_TOKEN, json(f, "{%s,\"proof\":\"%064d\","
 	    "\"for_ns\":3600000000000}", agent, 1));
 	/* Garbage collection does not set `revoke`. */
 	for (int revoke = 0; revoke < 2; revoke++) {
 		does(f, STATE_REGISTER_AGENT, json(f, "{%s}", agent));
 		does(f, STATE_DELETE_AGENT, json(f, "{%s%s}", agent,
 		    revoke ? ",\"revoke\":true" : ""));
-		assert_int_equal(apply(f, STATE_USE_TOKEN, json(f, "{%s,\"proof\":"
+		assert_int_equal(apply(f, STATE_USE_JOIN_TOKEN, json(f, "{%s,\"proof\":"
 		    "\"%064d\",\"used\":\"%064d\"}", agent, 1, 2))->code,
 		    revoke ? ERR_DENIED : OK);
 		assert_int_equal(apply(f, STATE_DELETE_REVOCATION, json(f,
@@ -199,12 +199,12 @@ one_region_cannot_fill_deny_list(void **state)
 	struct fixture *f = *state;
 
 	for (int i = 0; i <= STATE_REVOCATIONS_MAX; i++)
-		assert_int_equal(apply(f, STATE_PUT_REVOCATION, json(f,
+		assert_int_equal(apply(f, STATE_REVOKE_CERTIFICATE, json(f,
 		    "{\"key\":\"agent/eu/a%d\"}", i))->code,
 		    i < STATE_REVOCATIONS_MAX ? OK : ERR_LIMIT);
-	does(f, STATE_PUT_REVOCATION, json(f, "{\"key\":\"agent/eu/a1\"}"));
-	does(f, STATE_PUT_REVOCATION, json(f, "{\"key\":\"agent/us/a1\"}"));
-	does(f, STATE_PUT_REVOCATION, json(f, "{\"key\":\"member/3\"}"));
+	does(f, STATE_REVOKE_CERTIFICATE, json(f, "{\"key\":\"agent/eu/a1\"}"));
+	does(f, STATE_REVOKE_CERTIFICATE, json(f, "{\"key\":\"agent/us/a1\"}"));
+	does(f, STATE_REVOKE_CERTIFICATE, json(f, "{\"key\":\"member/3\"}"));
 }
 
 int

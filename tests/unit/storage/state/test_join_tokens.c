@@ -7,7 +7,7 @@
 static void
 put(struct fixture *f, const char *agent, const char *proof, int seconds)
 {
-	does(f, STATE_PUT_TOKEN, json(f, "{\"agent\":\"%s\",\"region\":\"eu\","
+	does(f, STATE_CREATE_JOIN_TOKEN, json(f, "{\"agent\":\"%s\",\"region\":\"eu\","
 	    "\"proof\":\"%s\",\"for_ns\":%d000000000}", agent, proof,
 	    seconds));
 }
@@ -15,7 +15,7 @@ put(struct fixture *f, const char *agent, const char *proof, int seconds)
 static enum err
 use(struct fixture *f, const char *region, const char *proof, const char *key)
 {
-	return apply(f, STATE_USE_TOKEN, json(f, "{\"agent\":\"n1\",\"region\":"
+	return apply(f, STATE_USE_JOIN_TOKEN, json(f, "{\"agent\":\"n1\",\"region\":"
 	    "\"%s\",\"proof\":\"%s\",\"used\":\"%s\"}", region, proof,
 	    key))->code;
 }
@@ -43,27 +43,10 @@ regions_have_separate_tokens_for_a_shared_id(void **state)
 	struct fixture *f = *state;
 
 	put(f, "n1", PROOF, 60);
-	does(f, STATE_PUT_TOKEN, json(f, "{\"agent\":\"n1\",\"region\":\"us\","
-	    "\"proof\":\"" OTHER "\",\"for_ns\":60000000000,\"shared_id\":true}"));
+	does(f, STATE_CREATE_JOIN_TOKEN, json(f, "{\"agent\":\"n1\",\"region\":\"us\","
+	    "\"proof\":\"" OTHER "\",\"for_ns\":60000000000}"));
 	assert_int_equal(use(f, "us", PROOF, PROOF), ERR_DENIED);
 	assert_int_equal(use(f, "us", OTHER, OTHER), OK);
-	assert_int_equal(use(f, "eu", PROOF, PROOF), OK);
-}
-
-/* An entry without `shared_id` applies as it does on older members. */
-static void
-token_cannot_claim_agent_of_other_region(void **state)
-{
-	struct fixture *f = *state;
-
-	put(f, "n1", PROOF, 60);
-	does(f, STATE_REGISTER_AGENT,
-	    json(f, "{\"agent\":\"n2\",\"region\":\"eu\"}"));
-	for (int i = 1; i <= 2; i++)
-		assert_int_equal(apply(f, STATE_PUT_TOKEN, json(f,
-		    "{\"agent\":\"n%d\",\"region\":\"us\",\"proof\":\"" OTHER
-		    "\",\"for_ns\":1}", i))->code, ERR_REFUSED);
-	put(f, "n2", OTHER, 60);
 	assert_int_equal(use(f, "eu", PROOF, PROOF), OK);
 }
 
@@ -71,7 +54,7 @@ token_cannot_claim_agent_of_other_region(void **state)
 static void
 audit_log_names_the_agent(void **state)
 {
-	static const char *const commands[] = { "put_token", "use_token" };
+	static const char *const commands[] = { "create_join_token", "use_join_token" };
 	struct fixture *f = *state;
 	struct state_view *view;
 	struct value rows;
@@ -87,18 +70,6 @@ audit_log_names_the_agent(void **state)
 		assert_text(rows.items[i], "command", commands[i]);
 		assert_text(rows.items[i], "key", "eu/n1");
 	}
-}
-
-/* A member without token support stops at the entry instead of diverging. */
-static void
-token_entries_use_token_format(void **state)
-{
-	struct fixture *f = *state;
-	struct str put_token = command(f, STATE_PUT_TOKEN, json(f, "{\"agent\":"
-	    "\"n1\",\"region\":\"eu\",\"proof\":\"" PROOF "\",\"for_ns\":1}"),
-	    STR(""), "", 0);
-
-	assert_int_equal(entry(f, &put_token, 1).p[0], STATE_ENTRY_TOKEN);
 }
 
 static void
@@ -121,7 +92,7 @@ expired_tokens_are_evicted(void **state)
 		snprintf(name, sizeof(name), "a%d", i);
 		put(f, name, PROOF, i == 0 ? 9000 : 90000);
 	}
-	assert_int_equal(apply(f, STATE_PUT_TOKEN, json(f, "{\"agent\":\"n1\","
+	assert_int_equal(apply(f, STATE_CREATE_JOIN_TOKEN, json(f, "{\"agent\":\"n1\","
 	    "\"region\":\"eu\",\"proof\":\"" PROOF "\",\"for_ns\":1}"))->code,
 	    ERR_LIMIT);
 	f->now += 9000 * NS_PER_S;
@@ -137,11 +108,7 @@ main(void)
 		cmocka_unit_test_setup_teardown(token_is_bound_to_one_key, setup,
 		    teardown),
 		cmocka_unit_test_setup_teardown(
-		    token_cannot_claim_agent_of_other_region, setup, teardown),
-		cmocka_unit_test_setup_teardown(
 		    audit_log_names_the_agent, setup, teardown),
-		cmocka_unit_test_setup_teardown(
-		    token_entries_use_token_format, setup, teardown),
 		cmocka_unit_test_setup_teardown(
 		    regions_have_separate_tokens_for_a_shared_id, setup, teardown),
 		cmocka_unit_test_setup_teardown(token_expires, setup, teardown),

@@ -40,7 +40,7 @@ revision(struct fixture *f)
 static enum err
 lease(struct fixture *f, const char *agent, uint64_t instead)
 {
-	return apply(f, STATE_LEASE_TARGET, json(f, "{\"key\":\"" CHECKOUT
+	return apply(f, STATE_GRANT_LEASE, json(f, "{\"key\":\"" CHECKOUT
 	    "\",\"agent\":\"%s\",\"token\":%llu,\"hold_ms\":6000}", agent,
 	    (unsigned long long)instead))->code;
 }
@@ -48,7 +48,7 @@ lease(struct fixture *f, const char *agent, uint64_t instead)
 static enum err
 done(struct fixture *f, uint64_t with, uint64_t of)
 {
-	return apply(f, STATE_DONE_TARGET, json(f, "{\"key\":\"" CHECKOUT
+	return apply(f, STATE_RECORD_ACTUATION, json(f, "{\"key\":\"" CHECKOUT
 	    "\",\"token\":%llu,\"revision\":%llu,\"desired\":3}",
 	    (unsigned long long)with, (unsigned long long)of))->code;
 }
@@ -78,7 +78,7 @@ lease_requires_matching_labels_and_hook(void **state)
 	    "\"scaler\"},\"actuates\":[1,\"eu/x/y/z\"]");
 	assert_int_equal(lease(f, "plain", 0), ERR_REFUSED);
 	assert_int_equal(lease(f, "other", 0), ERR_REFUSED);
-	assert_int_equal(lease(f, "far", 0), ERR_REFUSED);
+	assert_int_equal(lease(f, "far", 0), ERR_NOTFOUND);
 	assert_int_equal(lease(f, "idle", 0), ERR_REFUSED);
 	assert_int_equal(lease(f, "nobody", 0), ERR_NOTFOUND);
 	assert_false(value_defined(wire_get(target(f), "lease")));
@@ -151,7 +151,7 @@ only_holder_advances_last_action(void **state)
 	assert_text(wire_get(target(f), "last_actuation"), "agent", "a1");
 	assert_int_equal(done(f, old, revision(f)), ERR_REFUSED);
 	assert_int_equal(lease(f, "a2", old), OK);
-	does(f, STATE_PIN_TARGET,
+	does(f, STATE_OVERRIDE_TARGET,
 	    json(f, "{\"key\":\"" CHECKOUT "\",\"replicas\":5}"));
 	now = revision(f);
 	assert_int_equal(done(f, old, now), ERR_CONFLICT);
@@ -164,7 +164,7 @@ only_holder_advances_last_action(void **state)
 static enum err
 lost(struct fixture *f, uint64_t with, uint64_t of)
 {
-	return apply(f, STATE_DONE_TARGET, json(f, "{\"key\":\"" CHECKOUT
+	return apply(f, STATE_RECORD_ACTUATION, json(f, "{\"key\":\"" CHECKOUT
 	    "\",\"token\":%llu,\"revision\":%llu,\"desired\":3,"
 	    "\"lost\":true}", (unsigned long long)with,
 	    (unsigned long long)of))->code;
@@ -236,7 +236,7 @@ recovery_skips_tokens_and_timelines_that_were_lost(void **state)
 	assert_int_equal(done(f, token(f), revision(f)), OK);
 	before = status_of(f);
 	f->now += 60 * NS_PER_S;
-	does(f, STATE_RECOVER, json(f, "{\"member\":2}"));
+	does(f, STATE_RECOVER_CLUSTER, json(f, "{\"member\":2}"));
 	assert_true(status_of(f).timeline > before.timeline + 1);
 	assert_true(token(f) > before.revision + STATE_RECOVERY_REVISIONS);
 	assert_text(wire_get(target(f), "lease"), "agent", "a1");

@@ -19,7 +19,7 @@ desired(struct fixture *f)
 static void
 pin(struct fixture *f, const char *more)
 {
-	does(f, STATE_PIN_TARGET,
+	does(f, STATE_OVERRIDE_TARGET,
 	    json(f, "{\"key\":\"" CHECKOUT "\"%s}", more));
 }
 
@@ -85,10 +85,10 @@ override_outside_bounds_is_refused(void **state)
 	struct fixture *f = *state;
 	const struct state_result *r;
 
-	assert_int_equal(apply(f, STATE_PIN_TARGET, json(f, "{\"key\":\""
+	assert_int_equal(apply(f, STATE_OVERRIDE_TARGET, json(f, "{\"key\":\""
 	    CHECKOUT "\"}"))->code, ERR_NOTFOUND);
 	put_target(f, CHECKOUT, 2, 10);
-	r = apply(f, STATE_PIN_TARGET,
+	r = apply(f, STATE_OVERRIDE_TARGET,
 	    json(f, "{\"key\":\"" CHECKOUT "\",\"replicas\":11}"));
 	assert_int_equal(r->code, ERR_REFUSED);
 	assert_string_equal(r->text,
@@ -185,7 +185,7 @@ circuit_override_expires(void **state)
 	int64_t until;
 
 	put_circuit(f, PAYMENTS);
-	does(f, STATE_FORCE_CIRCUIT, json(f, "{\"key\":\"" PAYMENTS "\","
+	does(f, STATE_OVERRIDE_CIRCUIT, json(f, "{\"key\":\"" PAYMENTS "\","
 	    "\"state\":\"open\",\"for_ns\":100000000000}"));
 	row = row_of(f, STATE_TABLE_CIRCUIT, PAYMENTS);
 	until = wire_i64_or(wire_get(row, "override"), "until", 0);
@@ -227,7 +227,7 @@ duration_is_one_second_to_thirty_days(void **state)
 	struct fixture *f = *state;
 
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
-		struct state_command c = { .kind = STATE_PIN_TARGET };
+		struct state_command c = { .kind = STATE_OVERRIDE_TARGET };
 		struct buf bytes = { 0 };
 
 		c.args = json(f, "{\"key\":\"" CHECKOUT "\",\"for_ns\":%s}",
@@ -273,7 +273,7 @@ stop_covers_its_scope_and_writes_no_object(void **state)
 	put_circuit(f, PAYMENTS);
 	pin(f, ",\"replicas\":7");
 	before = target(f);
-	does(f, STATE_PIN_TARGET, key_args(f, SHOP_TARGETS, ""));
+	does(f, STATE_OVERRIDE_TARGET, key_args(f, SHOP_TARGETS, ""));
 	assert_int_equal(f->results->n_streams, 1);
 	assert_int_equal(f->results->streams[0].changes.len, 1);
 	put_target(f, "eu/production/job/later", 1, 10);
@@ -284,7 +284,7 @@ stop_covers_its_scope_and_writes_no_object(void **state)
 	assert_false(value_defined(stop_of(f, "us/production/job/later")));
 	assert_false(value_defined(wire_get(row_of(f, STATE_TABLE_CIRCUIT, PAYMENTS), "stop")));
 
-	does(f, STATE_PIN_TARGET, key_args(f, ALL_TARGETS, ""));
+	does(f, STATE_OVERRIDE_TARGET, key_args(f, ALL_TARGETS, ""));
 	does(f, STATE_RELEASE_TARGET, key_args(f, SHOP_TARGETS, ""));
 	assert_int_equal(wire_get(f->results->items[0].value, "warnings").len, 1);
 	assert_int_equal(apply(f, STATE_RELEASE_TARGET, key_args(f, SHOP_TARGETS, ""))->code,
@@ -301,7 +301,7 @@ decision_applies_only_under_its_stop(void **state)
 	const char *during;
 
 	put_target(f, CHECKOUT, 1, 10);
-	does(f, STATE_PIN_TARGET, key_args(f, ALL_TARGETS, ""));
+	does(f, STATE_OVERRIDE_TARGET, key_args(f, ALL_TARGETS, ""));
 	during = under_stop(f, "");
 	assert_string_not_equal(decide(f, target(f), 1, ""), "");
 	assert_string_not_equal(decide(f, target(f), 1, under_stop(f, ",\"desired\":5")), "");
@@ -320,13 +320,13 @@ invalid_stop_is_rejected(void **state)
 		enum state_command_kind kind;
 		const char *key, *more;
 	} cases[] = {
-		{ STATE_PIN_TARGET, ALL_TARGETS, ",\"replicas\":3" },
-		{ STATE_PIN_TARGET, ALL_TARGETS, ",\"if_revision\":3" },
-		{ STATE_PIN_TARGET, "eu/*", "" },
-		{ STATE_PIN_TARGET, "eu/shop/deployment/*", "" },
-		{ STATE_PIN_TARGET, "*/*/circuit/*", "" },
+		{ STATE_OVERRIDE_TARGET, ALL_TARGETS, ",\"replicas\":3" },
+		{ STATE_OVERRIDE_TARGET, ALL_TARGETS, ",\"if_revision\":3" },
+		{ STATE_OVERRIDE_TARGET, "eu/*", "" },
+		{ STATE_OVERRIDE_TARGET, "eu/shop/deployment/*", "" },
+		{ STATE_OVERRIDE_TARGET, "*/*/circuit/*", "" },
 		{ STATE_DELETE_TARGET, ALL_TARGETS, "" },
-		{ STATE_FORCE_CIRCUIT, "*/*/circuit/*", ",\"state\":\"open\"" },
+		{ STATE_OVERRIDE_CIRCUIT, "*/*/circuit/*", ",\"state\":\"open\"" },
 	};
 	struct fixture *f = *state;
 
@@ -338,7 +338,7 @@ invalid_stop_is_rejected(void **state)
 		    &bytes, &f->diag), ERR_INVAL);
 		buf_fini(&bytes);
 	}
-	assert_int_equal(apply(f, STATE_PIN_TARGET, key_args(f, "typo/*/*/*", ""))->code,
+	assert_int_equal(apply(f, STATE_OVERRIDE_TARGET, key_args(f, "typo/*/*/*", ""))->code,
 	    ERR_NOTFOUND);
 }
 
@@ -351,10 +351,10 @@ stops_of_namespaces_cannot_prevent_a_wider_one(void **state)
 	put_target(f, CHECKOUT, 1, 10);
 	put_target(f, "us/shop/deployment/web", 1, 10);
 	for (int i = 0; i <= share; i++)
-		assert_int_equal(apply(f, STATE_PIN_TARGET, key_args(f, arena_printf(f->arena,
+		assert_int_equal(apply(f, STATE_OVERRIDE_TARGET, key_args(f, arena_printf(f->arena,
 		    "eu/n%d/*/*", i), ""))->code, i < share ? OK : ERR_LIMIT);
-	does(f, STATE_PIN_TARGET, key_args(f, "us/shop/*/*", ""));
-	does(f, STATE_PIN_TARGET, key_args(f, "eu/*/*/*", ""));
+	does(f, STATE_OVERRIDE_TARGET, key_args(f, "us/shop/*/*", ""));
+	does(f, STATE_OVERRIDE_TARGET, key_args(f, "eu/*/*/*", ""));
 }
 
 static void
@@ -376,7 +376,7 @@ full_state_refuses_objects_but_allows_overrides(void **state)
 	    json(f, "{\"key\":\"eu/a/circuit/new\",\"spec\":{}}"), STR(""),
 	    "", 0)));
 	assert_true(state_batch_add(&batch, c));
-	assert_true(state_batch_add(&batch, command(f, STATE_FORCE_CIRCUIT,
+	assert_true(state_batch_add(&batch, command(f, STATE_OVERRIDE_CIRCUIT,
 	    json(f, "{\"key\":\"" PAYMENTS "\",\"state\":\"open\"}"),
 	    STR(""), "", 0)));
 	state_batch_finish(&batch, f->now, full, &bytes);
@@ -387,12 +387,12 @@ full_state_refuses_objects_but_allows_overrides(void **state)
 	/* Far above the quota, only overrides and commands that free space run. */
 	buf_clear(&bytes);
 	assert_true(state_batch_add(&batch, c));
-	assert_true(state_batch_add(&batch, command(f, STATE_FORCE_CIRCUIT,
+	assert_true(state_batch_add(&batch, command(f, STATE_OVERRIDE_CIRCUIT,
 	    json(f, "{\"key\":\"eu/a/circuit/c1\",\"state\":\"open\",\"note\":\"why\"}"),
 	    STR(""), "", 0)));
-	assert_true(state_batch_add(&batch, command(f, STATE_PIN_TARGET,
+	assert_true(state_batch_add(&batch, command(f, STATE_OVERRIDE_TARGET,
 	    json(f, "{\"key\":\"*/*/*/*\"}"), STR(""), "", 0)));
-	assert_true(state_batch_add(&batch, command(f, STATE_FORCE_CIRCUIT,
+	assert_true(state_batch_add(&batch, command(f, STATE_OVERRIDE_CIRCUIT,
 	    json(f, "{\"key\":\"" PAYMENTS "\",\"state\":\"closed\"}"),
 	    STR(""), "", 0)));
 	assert_true(state_batch_add(&batch, command(f, STATE_DELETE_CIRCUIT,

@@ -14,11 +14,11 @@ make_all(struct fixture *f)
 	push(f, "eu", 'a', true);
 	push(f, "eu", 'b', true);
 	puts_document(f, "eu", "x", "{}");
-	does(f, STATE_GRANT, json(f, "{\"principal\":\"ann\",\"region\":\"eu\","
+	does(f, STATE_GRANT_ROLE, json(f, "{\"principal\":\"ann\",\"region\":\"eu\","
 	    "\"role\":\"viewer\"}"));
-	does(f, STATE_PUT_KEY, json(f, "{\"name\":\"k\",\"region\":\"eu\","
+	does(f, STATE_ADD_SIGNING_KEY, json(f, "{\"name\":\"k\",\"region\":\"eu\","
 	    KEY "}"));
-	does(f, STATE_PULL_BUNDLE, json(f, "{\"region\":\"eu\",\"url\":"
+	does(f, STATE_SET_BUNDLE_SOURCE, json(f, "{\"region\":\"eu\",\"url\":"
 	    "\"http://a/\",\"every_ns\":60000000000}"));
 	does(f, STATE_REGISTER_AGENT, json(f,
 	    "{\"agent\":\"n\",\"region\":\"eu\"}"));
@@ -41,7 +41,7 @@ every_command_checks_revision(void **state)
 	} rows[] = {
 		{ STATE_PUT_TARGET, STATE_TABLE_TARGET, A,
 		    "\"key\":\"" A "\",\"spec\":{\"min\":1,\"max\":9}" },
-		{ STATE_PIN_TARGET, STATE_TABLE_TARGET, A,
+		{ STATE_OVERRIDE_TARGET, STATE_TABLE_TARGET, A,
 		    "\"key\":\"" A "\",\"replicas\":3" },
 		{ STATE_RELEASE_TARGET, STATE_TABLE_TARGET, A,
 		    "\"key\":\"" A "\"" },
@@ -49,34 +49,34 @@ every_command_checks_revision(void **state)
 		    "\"key\":\"" A "\"" },
 		{ STATE_PUT_CIRCUIT, STATE_TABLE_CIRCUIT, C,
 		    "\"key\":\"" C "\",\"spec\":{\"service\":\"s\"}" },
-		{ STATE_FORCE_CIRCUIT, STATE_TABLE_CIRCUIT, C,
+		{ STATE_OVERRIDE_CIRCUIT, STATE_TABLE_CIRCUIT, C,
 		    "\"key\":\"" C "\",\"state\":\"open\"" },
 		{ STATE_RELEASE_CIRCUIT, STATE_TABLE_CIRCUIT, C,
 		    "\"key\":\"" C "\"" },
 		{ STATE_DELETE_CIRCUIT, STATE_TABLE_CIRCUIT, C,
 		    "\"key\":\"" C "\"" },
-		{ STATE_ROLLBACK, STATE_TABLE_ACTIVE, "eu",
+		{ STATE_ROLLBACK_BUNDLE, STATE_TABLE_ACTIVE, "eu",
 		    "\"region\":\"eu\"" },
-		{ STATE_ACTIVATE, STATE_TABLE_ACTIVE, "eu",
+		{ STATE_ACTIVATE_BUNDLE, STATE_TABLE_ACTIVE, "eu",
 		    "\"region\":\"eu\",\"version\":2" },
-		{ STATE_PULL_BUNDLE, STATE_TABLE_PULL, "eu", "\"region\":"
+		{ STATE_SET_BUNDLE_SOURCE, STATE_TABLE_PULL, "eu", "\"region\":"
 		    "\"eu\",\"url\":\"http://a/\",\"every_ns\":60000000000" },
-		{ STATE_STOP_BUNDLE, STATE_TABLE_PULL, "eu",
+		{ STATE_DELETE_BUNDLE_SOURCE, STATE_TABLE_PULL, "eu",
 		    "\"region\":\"eu\"" },
 		{ STATE_DELETE_BUNDLE, STATE_TABLE_ACTIVE, "eu",
 		    "\"region\":\"eu\"" },
-		{ STATE_PULL_DATA, STATE_TABLE_DATA, "eu/x", "\"region\":"
+		{ STATE_SET_DATA_SOURCE, STATE_TABLE_DATA, "eu/x", "\"region\":"
 		    "\"eu\",\"path\":\"x\",\"url\":\"http://a/\",\"every_ns\":"
 		    "60000000000" },
 		{ STATE_DELETE_DATA, STATE_TABLE_DATA, "eu/x",
 		    "\"region\":\"eu\",\"path\":\"x\"" },
-		{ STATE_GRANT, STATE_TABLE_GRANT, "ann/eu", "\"principal\":\"ann\","
+		{ STATE_GRANT_ROLE, STATE_TABLE_GRANT, "ann/eu", "\"principal\":\"ann\","
 		    "\"region\":\"eu\",\"role\":\"admin\"" },
-		{ STATE_REVOKE, STATE_TABLE_GRANT, "ann/eu",
+		{ STATE_REVOKE_ROLE, STATE_TABLE_GRANT, "ann/eu",
 		    "\"principal\":\"ann\",\"region\":\"eu\"" },
-		{ STATE_PUT_KEY, STATE_TABLE_KEY, "eu/k",
+		{ STATE_ADD_SIGNING_KEY, STATE_TABLE_KEY, "eu/k",
 		    "\"region\":\"eu\",\"name\":\"k\"," KEY },
-		{ STATE_DELETE_KEY, STATE_TABLE_KEY, "eu/k",
+		{ STATE_DELETE_SIGNING_KEY, STATE_TABLE_KEY, "eu/k",
 		    "\"region\":\"eu\",\"name\":\"k\"" },
 		{ STATE_DELETE_AGENT, STATE_TABLE_AGENT, "n",
 		    "\"agent\":\"n\"" },
@@ -112,10 +112,10 @@ revision_zero_means_absent(void **state)
 	struct value args = json(f, "{\"region\":\"eu\",\"sha256\":\"%s\","
 	    "\"size\":1000,\"activate\":true,\"if_revision\":0}", bundle);
 
-	does(f, STATE_PUT_BUNDLE, args);
+	does(f, STATE_PUSH_BUNDLE, args);
 	assert_false(value_defined(wire_get(row_of(f, STATE_TABLE_VERSION,
 	    "eu/1"), "if_revision")));
-	assert_int_equal(apply(f, STATE_PUT_BUNDLE, args)->code, ERR_CONFLICT);
+	assert_int_equal(apply(f, STATE_PUSH_BUNDLE, args)->code, ERR_CONFLICT);
 	assert_int_equal(put_document(f, "eu", "x", "{}",
 	    ",\"if_revision\":0")->code, OK);
 	assert_int_equal(put_document(f, "eu", "x", "[]",

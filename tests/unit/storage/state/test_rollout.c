@@ -4,6 +4,9 @@
 #define WEB "eu/shop/deployment/web"
 #define API "eu/shop/deployment/api"
 #define NO_REPLAY "\"replay\":0"
+#define PASSED "\"to\":\"in_progress\",\"verdict\":\"passed\""
+#define FAILED "\"to\":\"stopped\",\"verdict\":\"failed\",\"text\":\"errors\""
+#define INCONCLUSIVE "\"to\":\"waiting\",\"verdict\":\"inconclusive\",\"text\":\"idle\""
 
 static struct row_active
 active(struct fixture *f)
@@ -33,23 +36,25 @@ begin_test_rollout(struct fixture *f, const char *release)
 	restart_rollout(f, release);
 }
 
+/* Runs a user's command. `more` holds further arguments, each after a comma. */
 static const struct state_result *
-set_phase(struct fixture *f, const char *more)
+act(struct fixture *f, enum state_command_kind kind, const char *more)
 {
-	return apply(f, STATE_TURN_ROLLOUT,
-	    json(f, "{\"region\":\"eu\",%s}", more));
+	return apply(f, kind, json(f, "{\"region\":\"eu\"%s}", more));
 }
 
-/* Changes the phase as the leader, naming the expected step. */
+/* Runs a command of the leader, which names the expected step. */
 static enum err
-leader_set_phase(struct fixture *f, const char *step, const char *more)
+record(struct fixture *f, enum state_command_kind kind, const char *step, const char *more)
 {
-	return set_phase(f,
-	    arena_printf(f->arena,
-		"\"activation\":%llu,"
-		"\"step\":\"%s\",%s",
-		(unsigned long long)active(f).rollout.activation, step, more))
-	    ->code;
+	return act(f, kind, arena_printf(f->arena, ",\"activation\":%llu,\"step\":\"%s\",%s",
+	    (unsigned long long)active(f).rollout.activation, step, more))->code;
+}
+
+static enum err
+leader_set_phase(struct fixture *f, const char *step, const char *verdict)
+{
+	return record(f, STATE_RECORD_VERDICT, step, verdict);
 }
 
 static void
@@ -93,28 +98,15 @@ rollout_advances_through_steps(void **state)
 
 	begin_test_rollout(f, "{}");
 	expect_phase(f, 1, ROW_STEP_REPLAY, ROW_IN_PROGRESS);
-	assert_int_equal(leader_set_phase(f, "replay",
-			     "\"to\":\"in_progress\","
-			     "\"next\":true"),
-	    OK);
+	assert_int_equal(leader_set_phase(f, "replay", PASSED), OK);
 	expect_phase(f, 1, ROW_STEP_SHADOW, ROW_IN_PROGRESS);
-	assert_int_equal(leader_set_phase(f, "shadow",
-			     "\"to\":\"in_progress\","
-			     "\"next\":true"),
-	    OK);
+	assert_int_equal(leader_set_phase(f, "shadow", PASSED), OK);
 	expect_phase(f, 1, ROW_STEP_CANARY, ROW_IN_PROGRESS);
 	/* Results for the previous step are rejected. */
-	assert_int_equal(leader_set_phase(f, "shadow",
-			     "\"to\":\"stopped\","
-			     "\"text\":\"t\""),
-	    ERR_CONFLICT);
-	assert_int_equal(leader_set_phase(f, "canary",
-			     "\"to\":\"in_progress\","
-			     "\"next\":true"),
-	    OK);
+	assert_int_equal(leader_set_phase(f, "shadow", FAILED), ERR_CONFLICT);
+	assert_int_equal(leader_set_phase(f, "canary", PASSED), OK);
 	expect_phase(f, 2, ROW_STEP_ALL, ROW_DONE);
-	assert_int_equal(set_phase(f, "\"to\":\"stopped\"")->code, ERR_NOTFOUND);
-	does(f, STATE_ROLLBACK, json(f, "{\"region\":\"eu\"}"));
+	does(f, STATE_ROLLBACK_BUNDLE, json(f, "{\"region\":\"eu\"}"));
 	assert_int_equal(active(f).version, 1);
 }
 
@@ -144,44 +136,18 @@ candidate_controls_only_the_canary(void **state)
 	row = active(f);
 	assert_false(decision_applies(f, WEB, 2, row.rollout.activation));
 	assert_true(decision_applies(f, WEB, 1, row.activation));
-	assert_int_equal(set_phase(f,
-			     "\"to\":\"in_progress\",\"next\":true,"
-			     "\"note\":\"n\"")
-			     ->code,
-	    OK);
+	assert_int_equal(act(f, STATE_RESUME_ROLLOUT,
+	    ",\"next\":true,\"note\":\"n\"")->code, OK);
 	assert_false(decision_applies(f, WEB, 1, row.activation));
 	assert_true(decision_applies(f, WEB, 2, row.rollout.activation));
 	assert_false(decision_applies(f, API, 2, row.rollout.activation));
 	assert_true(decision_applies(f, API, 1, row.activation));
 	/* A rollback aborts the rollout and keeps the active version. */
-	does(f, STATE_ROLLBACK,
+	does(f, STATE_ROLLBACK_BUNDLE,
 	    json(f, "{\"region\":\"eu\",\"note\":\"bad\"}"));
 	expect_phase(f, 1, ROW_STEP_CANARY, ROW_STOPPED);
 	assert_false(decision_applies(f, WEB, 2, row.rollout.activation));
 	assert_true(decision_applies(f, WEB, 1, row.activation));
-}
-
-static void
-canary_is_stable_and_never_empty(void **state)
-{
-	struct row_rollout rollout = { .known = true,
-		.step = ROW_STEP_CANARY,
-		.rules = { .canary_percent = 10 } };
-	struct str first = STR("");
-	unsigned n = 0;
-	char key[64];
-
-	UNUSED(state);
-	for (int i = 0; i < 1000; i++) {
-		snprintf(key, sizeof(key), "eu/shop/deployment/t%d", i);
-		n += state_rollout_controls(&rollout, str_from_c(key), VALUE_UNDEF);
-	}
-	assert_in_range(n, 70, 130);
-	first = STR(WEB);
-	rollout.rules.canary_percent = 0;
-	assert_false(state_rollout_controls(&rollout, first, VALUE_UNDEF));
-	rollout.comparison.first = state_canary_position(first) + 1;
-	assert_true(state_rollout_controls(&rollout, first, VALUE_UNDEF));
 }
 
 static void
@@ -220,28 +186,22 @@ failed_step_needs_note_to_advance(void **state)
 	struct row_rollout_step passed;
 
 	begin_test_rollout(f, "{" NO_REPLAY "}");
-	assert_int_equal(leader_set_phase(f, "shadow",
-			     "\"to\":\"stopped\","
-			     "\"text\":\"it halves all\""),
-	    OK);
+	assert_int_equal(leader_set_phase(f, "shadow", FAILED), OK);
 	expect_phase(f, 1, ROW_STEP_SHADOW, ROW_STOPPED);
-	assert_non_null(strstr(set_phase(f, "\"to\":\"in_progress\"")->text,
-	    "it halves all"));
+	assert_non_null(strstr(act(f, STATE_RESUME_ROLLOUT, "")->text,
+	    "errors"));
 	assert_false(active(f).rollout.aborted);
-	assert_int_equal(set_phase(f, "\"to\":\"in_progress\",\"next\":true")->code,
+	assert_int_equal(act(f, STATE_RESUME_ROLLOUT, ",\"next\":true")->code,
 	    ERR_INVAL);
-	assert_int_equal(set_phase(f,
-			     "\"to\":\"in_progress\",\"next\":true,"
-			     "\"note\":\"it is meant\"")
-			     ->code,
-	    OK);
+	assert_int_equal(act(f, STATE_RESUME_ROLLOUT,
+	    ",\"next\":true,\"note\":\"it is meant\"")->code, OK);
 	expect_phase(f, 1, ROW_STEP_CANARY, ROW_IN_PROGRESS);
 	assert_int_equal(active(f).rollout.reason.len, 0);
 	/* The completed step records the user and note. */
 	assert_int_equal(active(f).rollout.completed_steps.len, 1);
 	row_rollout_step_read(active(f).rollout.completed_steps.items[0], &passed);
 	assert_int_equal(passed.step, ROW_STEP_SHADOW);
-	assert_true(str_eq_c(passed.reason, "it halves all"));
+	assert_true(str_eq_c(passed.reason, "errors"));
 	assert_true(str_eq_c(passed.note, "it is meant"));
 }
 
@@ -251,18 +211,14 @@ abort_keeps_stop_reason(void **state)
 	struct fixture *f = *state;
 
 	begin_test_rollout(f, "{}");
-	assert_int_equal(leader_set_phase(f, "replay",
-			     "\"to\":\"stopped\",\"text\":\"it halves all\""),
-	    OK);
-	assert_int_equal(set_phase(f, "\"to\":\"stopped\",\"note\":\"so it does\"")
-			     ->code,
-	    OK);
+	assert_int_equal(leader_set_phase(f, "replay", FAILED), OK);
+	assert_int_equal(act(f, STATE_ABORT_ROLLOUT, ",\"note\":\"so it does\"")->code, OK);
 	assert_true(active(f).rollout.aborted);
 	assert_true(str_starts_with(active(f).rollout.reason,
-	    STR("it halves all; ")));
+	    STR("errors; ")));
 	assert_true(str_ends_with(active(f).rollout.reason,
 	    STR(" stopped it: so it does")));
-	assert_int_equal(set_phase(f, "\"to\":\"stopped\"")->code, ERR_REFUSED);
+	assert_int_equal(act(f, STATE_ABORT_ROLLOUT, "")->code, ERR_REFUSED);
 }
 
 static void
@@ -271,14 +227,11 @@ pause_keeps_step(void **state)
 	struct fixture *f = *state;
 
 	begin_test_rollout(f, "{" NO_REPLAY "}");
-	assert_int_equal(set_phase(f, "\"to\":\"waiting\"")->code, OK);
-	assert_int_equal(leader_set_phase(f, "shadow",
-			     "\"to\":\"in_progress\","
-			     "\"next\":true"),
-	    ERR_CONFLICT);
+	assert_int_equal(act(f, STATE_PAUSE_ROLLOUT, "")->code, OK);
+	assert_int_equal(leader_set_phase(f, "shadow", PASSED), ERR_CONFLICT);
 	expect_phase(f, 1, ROW_STEP_SHADOW, ROW_WAITING);
-	assert_int_equal(set_phase(f, "\"to\":\"waiting\"")->code, ERR_REFUSED);
-	assert_int_equal(set_phase(f, "\"to\":\"in_progress\"")->code, OK);
+	assert_int_equal(act(f, STATE_PAUSE_ROLLOUT, "")->code, ERR_REFUSED);
+	assert_int_equal(act(f, STATE_RESUME_ROLLOUT, "")->code, OK);
 	expect_phase(f, 1, ROW_STEP_SHADOW, ROW_IN_PROGRESS);
 }
 
@@ -293,25 +246,21 @@ comparison_is_saved_with_its_step(void **state)
 	revision = status_of(f).revision;
 	found = json(f,
 	    "{\"region\":\"eu\",\"activation\":%llu,\"step\":"
-	    "\"shadow\",\"comparison\":{\"seconds\":10,\"first\":7}}",
+	    "\"shadow\",\"comparison\":{\"seconds\":10}}",
 	    (unsigned long long)active(f).rollout.activation);
-	does(f, STATE_NOTE_ROLLOUT, found);
+	does(f, STATE_RECORD_COMPARISON, found);
 	assert_int_equal(active(f).rollout.comparison.seconds, 10);
 	assert_int_equal(status_of(f).revision, revision);
-	assert_int_equal(leader_set_phase(f, "shadow",
-			     "\"to\":\"in_progress\","
-			     "\"next\":true"),
-	    OK);
+	assert_int_equal(leader_set_phase(f, "shadow", PASSED), OK);
 	assert_int_equal(active(f).rollout.comparison.seconds, 0);
-	assert_int_equal(active(f).rollout.comparison.first, 7);
-	assert_int_equal(apply(f, STATE_NOTE_ROLLOUT, found)->code,
+	assert_int_equal(apply(f, STATE_RECORD_COMPARISON, found)->code,
 	    ERR_CONFLICT);
 }
 
 static void
 push_by_rules(struct fixture *f, char c)
 {
-	does(f, STATE_PUT_BUNDLE,
+	does(f, STATE_PUSH_BUNDLE,
 	    json(f,
 		"{\"region\":\"eu\",\"sha256\":"
 		"\"%s\",\"size\":1000,\"activate\":true,\"rules\":{}}",
@@ -338,9 +287,6 @@ push_with_rules_starts_rollout(void **state)
 	assert_false(active(f).rollout.known);
 }
 
-#define PASSED "\"to\":\"in_progress\",\"next\":true,\"verdict\":\"passed\""
-#define FAILED "\"to\":\"stopped\",\"verdict\":\"failed\",\"text\":\"errors\""
-#define INCONCLUSIVE "\"to\":\"waiting\",\"verdict\":\"inconclusive\",\"text\":\"idle\""
 
 /* Brings version 2 to a canary step on WEB, which it shrinks from 9 to 4. */
 static void
@@ -350,7 +296,9 @@ begin_canary(struct fixture *f)
 		does(f, STATE_PUT_TARGET, json(f, "{\"key\":\"%s\",\"spec\":"
 		    "{\"min\":1,\"max\":20,\"replicas\":9}}", i == 0 ? WEB : API));
 	begin_test_rollout(f, "{" NO_REPLAY "}");
-	assert_int_equal(leader_set_phase(f, "shadow", PASSED ",\"canary\":[\"" WEB "\"]"), OK);
+	assert_int_equal(record(f, STATE_RECORD_COMPARISON, "shadow",
+	    "\"comparison\":{},\"canary\":[\"" WEB "\"]"), OK);
+	assert_int_equal(leader_set_phase(f, "shadow", PASSED), OK);
 	assert_true(decision_applies(f, WEB, 2, active(f).rollout.activation));
 	assert_false(decision_applies(f, API, 2, active(f).rollout.activation));
 }
@@ -387,7 +335,7 @@ restore_respects_an_override(void **state)
 	struct fixture *f = *state;
 
 	begin_canary(f);
-	does(f, STATE_PIN_TARGET, json(f, "{\"key\":\"" WEB "\",\"replicas\":2}"));
+	does(f, STATE_OVERRIDE_TARGET, json(f, "{\"key\":\"" WEB "\",\"replicas\":2}"));
 	assert_int_equal(leader_set_phase(f, "canary", FAILED), OK);
 	assert_int_equal(restored_size(f, WEB), 0);
 }
@@ -412,7 +360,7 @@ failed_watch_reactivates_the_baseline(void **state)
 	assert_int_equal(overrule(f, STATE_PROMOTE_ROLLOUT, 2), ERR_REFUSED);
 	/* An abort only acknowledges the rollback. */
 	assert_false(active(f).rollout.aborted);
-	assert_int_equal(set_phase(f, "\"to\":\"stopped\"")->code, OK);
+	assert_int_equal(act(f, STATE_ABORT_ROLLOUT, "")->code, OK);
 	assert_true(active(f).rollout.aborted);
 	expect_phase(f, 1, ROW_STEP_ALL, ROW_STOPPED);
 }
@@ -426,7 +374,7 @@ passed_watch_ends(void **state)
 	assert_int_equal(overrule(f, STATE_PROMOTE_ROLLOUT, 2), OK);
 	assert_int_equal(leader_set_phase(f, "all", PASSED), OK);
 	expect_phase(f, 2, ROW_STEP_ALL, ROW_DONE);
-	assert_int_equal(set_phase(f, "\"to\":\"stopped\"")->code, ERR_NOTFOUND);
+	assert_int_equal(act(f, STATE_ABORT_ROLLOUT, "")->code, ERR_NOTFOUND);
 }
 
 static void
@@ -445,22 +393,6 @@ approval_repeats_a_failed_step_and_skips_an_inconclusive_one(void **state)
 }
 
 static void
-old_entries_neither_watch_nor_restore(void **state)
-{
-	struct fixture *f = *state;
-
-	does(f, STATE_PUT_TARGET, json(f, "{\"key\":\"" WEB "\",\"spec\":"
-	    "{\"min\":1,\"max\":20,\"replicas\":9}}"));
-	begin_test_rollout(f, "{" NO_REPLAY ",\"shadow\":0}");
-	assert_int_equal(leader_set_phase(f, "canary", "\"to\":\"in_progress\",\"next\":true"), OK);
-	assert_int_equal(active(f).rollout.watch_until, 0);
-	assert_false(value_defined(wire_get(active(f).rollout.raw, "verdict")));
-	assert_true(decision_applies(f, WEB, 2, active(f).activation));
-	does(f, STATE_ROLLBACK, json(f, "{\"region\":\"eu\"}"));
-	assert_int_equal(restored_size(f, WEB), 0);
-}
-
-static void
 large_evidence_does_not_block_a_rollback(void **state)
 {
 	struct fixture *f = *state;
@@ -471,7 +403,7 @@ large_evidence_does_not_block_a_rollback(void **state)
 		struct value args = json(f, "{\"region\":\"eu\",\"activation\":%llu,"
 		    "\"step\":\"%s\"}", (unsigned long long)active(f).rollout.activation, step);
 
-		does(f, STATE_NOTE_ROLLOUT, value_object_with(f->arena, args,
+		does(f, STATE_RECORD_COMPARISON, value_object_with(f->arena, args,
 		    value_string_c("comparison"), ROW_WRITE(f->arena, rollout_comparison,
 			.summary = value_string_c(arena_printf(f->arena, "%23000d", i)))));
 		assert_int_equal(leader_set_phase(f, step,
@@ -496,7 +428,7 @@ rollback_ends_the_open_period(void **state)
 	    (unsigned long long)number_of(f, STATE_TABLE_CIRCUIT, key, "revision"),
 	    (unsigned long long)active(f).activation, (long long)f->now, (long long)later));
 	assert_int_equal(number_of(f, STATE_TABLE_CIRCUIT, key, "open_until"), later);
-	does(f, STATE_ROLLBACK, json(f, "{\"region\":\"eu\",\"restore\":true}"));
+	does(f, STATE_ROLLBACK_BUNDLE, json(f, "{\"region\":\"eu\"}"));
 	assert_int_equal(number_of(f, STATE_TABLE_CIRCUIT, key, "open_until"), active(f).time);
 }
 
@@ -508,7 +440,6 @@ main(void)
 		T(rollout_advances_through_steps),
 		T(zero_duration_steps_are_skipped),
 		T(candidate_controls_only_the_canary),
-		T(canary_is_stable_and_never_empty),
 		T(canary_can_be_selected_by_zone),
 		T(failed_step_needs_note_to_advance),
 		T(abort_keeps_stop_reason),
@@ -520,7 +451,6 @@ main(void)
 		T(failed_watch_reactivates_the_baseline),
 		T(passed_watch_ends),
 		T(approval_repeats_a_failed_step_and_skips_an_inconclusive_one),
-		T(old_entries_neither_watch_nor_restore),
 		T(large_evidence_does_not_block_a_rollback),
 		T(rollback_ends_the_open_period),
 	};
