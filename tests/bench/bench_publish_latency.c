@@ -117,13 +117,13 @@ force(struct bench *b, const char *state)
 	struct value args;
 
 	arena_reset(b->arena);
-	args = wire_object(b->arena, (struct wire_field[]){
+	args = OBJECT(b->arena,
 	    { "key", value_string_c(b->key) },
-	    { "state", value_string_c(state) }, { NULL, VALUE_UNDEF } });
-	return bench_conn_queue(&b->conn, WIRE_REQUEST, (struct wire_field[]){
+	    { "state", value_string_c(state) });
+	return bench_conn_queue(&b->conn, WIRE_REQUEST, FIELDS(
 	    { "id", value_int((int64_t)++b->id) },
 	    { "cmd", value_string_c("circuit override") },
-	    { "args", args }, { NULL, VALUE_UNDEF } }) &&
+	    { "args", args })) &&
 	    bench_conn_flush(&b->conn);
 }
 

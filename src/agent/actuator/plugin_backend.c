@@ -391,11 +391,10 @@ scale(struct managed_target *target, const struct scale_run *run, struct diag *d
 {
 	struct plugin_target *state = target->state;
 	struct arena *arena = arena_new();
-	struct value own = wire_object(arena, (const struct wire_field[]){
+	struct value own = OBJECT(arena,
 	    { "resource", value_string_c(state->resource) },
 	    { "requested", target->requested == ACTUATOR_READY_UNKNOWN ? VALUE_UNDEF :
-		wire_u64(arena, target->requested) },
-	    { NULL, VALUE_UNDEF } });
+		wire_u64(arena, target->requested) });
 
 	UNUSED(diag);
 	state->call = plugin_call(state->batcher->plugin, &(struct plugin_request){

@@ -410,10 +410,10 @@ sample_encode(const struct source *source, struct arena *arena)
 {
 #define AMOUNT(name, ...) \
 	{ #name, source->sample.name == 0 ? VALUE_UNDEF : wire_u64(arena, source->sample.name) },
-	return wire_object(arena, (struct wire_field[]){ SAMPLE_AMOUNTS(AMOUNT)
+	return OBJECT(arena, SAMPLE_AMOUNTS(AMOUNT)
 	    { "source", value_int(source->poll.from) },
 	    { "age_s", value_int((clock_mono_ns() - source->read_ns) / NS_PER_S) },
-	    { "error", wire_text_c(source->error) }, { NULL } });
+	    { "error", wire_text_c(source->error) });
 #undef AMOUNT
 }
 

@@ -147,11 +147,10 @@ save(struct agent_sync *sync, struct arena *arena)
 
 	if (!self->unsaved || self->path.len == 0)
 		return;
-	value_to_json(wire_object(arena, (struct wire_field[]){
+	value_to_json(OBJECT(arena,
 	    { "members", check_in_members(sync) },
 	    { "suspect", value_string_c(self->suspect) },
-	    { "revoked", pki_deny_list_get(sync->runtime->pki) },
-	    { NULL, VALUE_UNDEF } }), JSON_COMPACT, &text);
+	    { "revoked", pki_deny_list_get(sync->runtime->pki) }), JSON_COMPACT, &text);
 	self->unsaved = false;
 	file_writer_submit(agent_state_writer(sync->state), (struct file_write){
 	    .path = buf_cstr(&self->path), .mode = FILE_WRITE_ATOMIC, .content = text,

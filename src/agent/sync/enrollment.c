@@ -79,11 +79,11 @@ enroll_with_retries(const struct agent_config *config, struct arena *arena,
 		return e;
 	pki_token_sign(token, config->region, config->id, buf_str(&request),
 	    proof);
-	value_to_json(wire_object(arena, (struct wire_field[]){
+	value_to_json(OBJECT(arena,
 	    { "agent", value_string_c(config->id) },
 	    { "region", value_string_c(config->region) },
 	    { "request", value_string(buf_str(&request)) },
-	    { "proof", value_string_c(proof) }, { NULL, VALUE_UNDEF } }),
+	    { "proof", value_string_c(proof) }),
 	    JSON_COMPACT, &body);
 	for (unsigned retries = 0;; retries++) {
 		unsigned delay_s = (unsigned)backoff_delay(RETRY_MIN_S, RETRY_MAX_S, retries);

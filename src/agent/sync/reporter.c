@@ -261,10 +261,10 @@ agent_sync_node_status(const struct agent_sync *sync, struct arena *arena)
 
 		if (error.len == 0 && silent_s >= NODE_UNREACHED_S)
 			error = STR("no response");
-		controllers[i] = wire_object(arena, (struct wire_field[]){
+		controllers[i] = OBJECT(arena,
 		    { "name", input_status_text(arena, str_from_c(runtime->controllers[i])) },
 		    { "error", error.len == 0 ? VALUE_UNDEF : input_status_text(arena, error) },
-		    { "last_seen_s", value_int(silent_s) }, { NULL, VALUE_UNDEF } });
+		    { "last_seen_s", value_int(silent_s) });
 	}
 	return input_status_describe(sync->inputs, value_object_with(arena, status,
 	    value_string_c("controllers"), value_array(controllers, runtime->n_controllers)),

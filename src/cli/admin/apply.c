@@ -95,14 +95,12 @@ write_change(const struct object_change *change, struct buf *out)
 static struct value
 change_value(struct arena *arena, const struct object_change *change)
 {
-	return wire_object(arena,
-	    (struct wire_field[]){
+	return OBJECT(arena,
 		{ "change", value_string_c(change_verb(change)) },
 		{ "object",
 		    row_enum_value(ROW_ENUM_object, (int)change->kind) },
 		{ "key", value_string(change->key) },
-		{ "fields", change_fields_value(change, arena) },
-		{ NULL, VALUE_UNDEF } });
+		{ "fields", change_fields_value(change, arena) });
 }
 
 /* Prints the first `n` changes and a summary. */

@@ -110,8 +110,8 @@ run_audit_verify(const struct call *call)
 	const struct verify_options *options = call->options;
 	struct arena *arena = call->arena;
 	struct value anchor = wire_text_c(options->anchor);
-	struct value result = wire_object(arena, (struct wire_field[]){
-	    { "hash", anchor }, { NULL, VALUE_UNDEF } });
+	struct value result = OBJECT(arena,
+	    { "hash", anchor });
 	enum exit_code code = EXIT_OK;
 	struct summary summary;
 	struct diag diag = { 0 };
@@ -121,8 +121,7 @@ run_audit_verify(const struct call *call)
 		return client_error(EXIT_USAGE, "--anchor must have 64 hexadecimal digits");
 	if (call->n_args == 0 || options->anchor == NULL)
 		code = client_call(&options->client, arena, "audit verify",
-		    wire_object(arena, (struct wire_field[]){ { "anchor", anchor },
-			{ NULL, VALUE_UNDEF } }), STR(""), &result);
+		    OBJECT(arena, { "anchor", anchor }), STR(""), &result);
 	if (code == EXIT_OK && call->n_args != 0)
 		code = client_read_file(arena, call->args[0], EXPORT_BYTES_MAX, &text);
 	if (code != EXIT_OK)
@@ -132,12 +131,12 @@ run_audit_verify(const struct call *call)
 		return client_error(EXIT_FAILED, STR_FMT, STR_ARG(summary.error));
 	if (call->n_args != 0 && verify_export(arena, text, &summary, &diag) != OK)
 		return client_error(EXIT_FAILED, "%s: %s", call->args[0], diag.text);
-	show_value(&options->client, wire_object(arena, (struct wire_field[]){
+	show_value(&options->client, OBJECT(arena,
 	    { "valid", value_bool(true) },
 	    { "records", wire_u64(arena, summary.records) },
 	    { "first_number", wire_u64(arena, summary.first) },
 	    { "last_number", wire_u64(arena, summary.last) },
-	    { "hash", row_text(summary.hash) }, { NULL, VALUE_UNDEF } }));
+	    { "hash", row_text(summary.hash) }));
 	return EXIT_OK;
 }
 

@@ -177,11 +177,9 @@ download(struct client *client, struct arena *arena, const struct backup_info *i
 		enum exit_code code;
 
 		arena_reset(arena);
-		code = request(client, "backup read", wire_object(arena,
-		    (struct wire_field[]){
+		code = request(client, "backup read", OBJECT(arena,
 			{ "backup", wire_u64(arena, info->backup) },
-			{ "offset", wire_u64(arena, offset) },
-			{ NULL, VALUE_UNDEF } }), STR(""), &response);
+			{ "offset", wire_u64(arena, offset) }), STR(""), &response);
 		if (code != EXIT_OK)
 			return code;
 		if (response.body.len == 0 ||
@@ -201,13 +199,12 @@ print_summary(const struct call *call, const struct backup_info *info)
 {
 	const struct backup_options *options = call->options;
 	struct arena *arena = call->arena;
-	struct value summary = wire_object(arena, (struct wire_field[]){
+	struct value summary = OBJECT(arena,
 	    { "file", value_string_c(call->args[0]) },
 	    { "revision", wire_u64(arena, info->revision) },
 	    { "time", value_int(info->time) },
 	    { "rows", wire_u64(arena, info->rows) },
-	    { "bytes", wire_u64(arena, info->bytes) },
-	    { NULL, VALUE_UNDEF } });
+	    { "bytes", wire_u64(arena, info->bytes) });
 
 	if (strcmp(call->args[0], "-") != 0)
 		show_value(&options->client, summary);
@@ -279,10 +276,8 @@ upload_chunks(struct client *client, struct arena *arena, struct str file)
 	for (size_t at = 0; code == EXIT_OK && at < file.len;
 	    at += RESTORE_CHUNK_BYTES) {
 		arena_reset(arena);
-		code = request(client, "restore put", wire_object(arena,
-		    (struct wire_field[]){
-			{ "offset", wire_u64(arena, at) },
-			{ NULL, VALUE_UNDEF } }), str_from(file.p + at,
+		code = request(client, "restore put", OBJECT(arena,
+			{ "offset", wire_u64(arena, at) }), str_from(file.p + at,
 		    MIN(file.len - at, (size_t)RESTORE_CHUNK_BYTES)), &response);
 	}
 	return code;
@@ -329,14 +324,12 @@ restore(const struct call *call, struct str file)
 	if (code == EXIT_OK)
 		code = upload_chunks(client, arena, file);
 	if (code == EXIT_OK)
-		code = request(client, "restore", wire_object(arena,
-		    (struct wire_field[]){
+		code = request(client, "restore", OBJECT(arena,
 			{ "sha256", value_string_c(sha256) },
 			{ "size", wire_u64(arena, file.len) },
 			{ "restore_roles", options->restore_roles ?
 			    value_bool(true) : VALUE_UNDEF },
-			{ "note", wire_text_c(options->note) },
-			{ NULL, VALUE_UNDEF } }), STR(""), &response);
+			{ "note", wire_text_c(options->note) }), STR(""), &response);
 	if (code == EXIT_OK)
 		print_restored(call, response.result);
 	client_close(client);

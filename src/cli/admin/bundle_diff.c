@@ -32,10 +32,8 @@ active_version(const struct call *call, uint64_t *ret)
 	struct value result;
 	enum exit_code code = client_call(&options->client, call->arena,
 	    "bundle show",
-	    wire_object(call->arena,
-		(struct wire_field[]){
-		    { "region", value_string_c(options->region) },
-		    { NULL, VALUE_UNDEF } }),
+	    OBJECT(call->arena,
+		    { "region", value_string_c(options->region) }),
 	    STR(""), &result);
 
 	row_active_read(code == EXIT_OK ? result : VALUE_UNDEF, &active);
@@ -50,11 +48,9 @@ read_files(const struct call *call, uint64_t version, struct value *ret)
 	const struct diff_options *options = call->options;
 
 	return client_call(&options->client, call->arena, "dashboard files",
-	    wire_object(call->arena,
-		(struct wire_field[]){
+	    OBJECT(call->arena,
 		    { "region", value_string_c(options->region) },
-		    { "version", wire_u64(call->arena, version) },
-		    { NULL, VALUE_UNDEF } }),
+		    { "version", wire_u64(call->arena, version) }),
 	    STR(""), ret);
 }
 
@@ -132,12 +128,11 @@ run_bundle_diff(const struct call *call)
 		    &backtest_text);
 	if (options->client.json)
 		show_value(&options->client,
-		    wire_object(call->arena,
-			(struct wire_field[]){
+		    OBJECT(call->arena,
 			    { "from", wire_u64(call->arena, from) },
 			    { "to", wire_u64(call->arena, to) },
 			    { "diff", value_string(buf_str(&out)) },
-			    { "last_day", replayed }, { NULL, VALUE_UNDEF } }));
+			    { "last_day", replayed }));
 	else if (out.len == 0)
 		IGNORE_RESULT(client_error(EXIT_OK,
 		    "versions %" PRIu64 " and %" PRIu64 " are identical", from,

@@ -96,11 +96,10 @@ run_bundle_push(const struct call *call)
 		code = confirm_and_call(&options->confirm, &client, call->arena,
 		    "bundle push",
 		    resource_args(call,
-			(struct wire_field[]){
+			FIELDS(
 			    { "activate", value_bool(!options->no_activate) },
 			    { "from", value_string_c(path) },
-			    { "dry_run", value_bool(options->confirm.dry_run) },
-			    { NULL, VALUE_UNDEF } }),
+			    { "dry_run", value_bool(options->confirm.dry_run) })),
 		    buf_str(&archive));
 	buf_fini(&archive);
 	return code;
@@ -131,10 +130,9 @@ run_bundle_source_set(const struct call *call)
 
 	if (options->region == NULL)
 		return command_usage(call->command, "--region is required");
-	return resource_call_and_print(call, "bundle source set", (struct wire_field[]){
+	return resource_call_and_print(call, "bundle source set", FIELDS(
 	    { "url", value_string_c(call->args[0]) },
-	    { "every_ns", value_int(options->every_ns) },
-	    { NULL, VALUE_UNDEF } });
+	    { "every_ns", value_int(options->every_ns) }));
 }
 
 static enum exit_code
@@ -163,8 +161,8 @@ run_in_region(const struct call *call, const char *cmd)
 
 	if (options->region == NULL)
 		return command_usage(call->command, "--region is required");
-	return resource_call_and_print(call, cmd, (struct wire_field[]){
-	    { "approve", wire_text_c(options->confirm.rollout.approve) }, { NULL, VALUE_UNDEF } });
+	return resource_call_and_print(call, cmd, FIELDS(
+	    { "approve", wire_text_c(options->confirm.rollout.approve) }));
 }
 
 static enum exit_code

@@ -36,11 +36,10 @@ send_request(const struct call *call, const char *cmd, const char *text,
 		id = value_int(n);
 	}
 	code = client_call(&options->client, call->arena, cmd,
-	    wire_object(call->arena, (struct wire_field[]){
+	    OBJECT(call->arena,
 		{ "member", id },
 		{ "address", wire_text_c(address) },
-		{ "note", wire_text_c(options->note) },
-		{ NULL, VALUE_UNDEF } }), str_from("", 0), &result);
+		{ "note", wire_text_c(options->note) }), str_from("", 0), &result);
 	if (code == EXIT_OK)
 		show_value(&options->client, result);
 	return code;

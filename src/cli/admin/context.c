@@ -126,15 +126,14 @@ run_list(const struct call *call)
 	for (size_t i = 0; i < contexts->n; i++) {
 		const struct context *c = &contexts->items[i];
 
-		rows[i] = wire_object(call->arena, (struct wire_field[]){
+		rows[i] = OBJECT(call->arena,
 		    { "current", value_bool(contexts->current != NULL &&
 			strcmp(contexts->current, c->name) == 0) },
 		    { "context", value_string_c(c->name) },
 		    { "at", c->socket != NULL ? value_string_c(c->socket) :
 			join(call->arena, c->servers, c->n_servers) },
 		    { "pki", wire_text_c(c->pki) },
-		    { "regions", join(call->arena, c->regions, c->n_regions) },
-		    { NULL, VALUE_UNDEF } });
+		    { "regions", join(call->arena, c->regions, c->n_regions) });
 	}
 	show_rows(call->options, value_array(rows, contexts->n), columns);
 	return EXIT_OK;

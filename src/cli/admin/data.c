@@ -74,7 +74,7 @@ static struct value
 request_args(const struct call *call, struct value extra)
 {
 	const struct data_options *options = call->options;
-	struct value args = wire_object(call->arena, (struct wire_field[]){
+	struct value args = OBJECT(call->arena,
 	    { "region", wire_text_c(options->region) },
 	    { "note", wire_text_c(options->note) },
 	    { "approve", wire_text_c(options->approve) },
@@ -86,8 +86,7 @@ request_args(const struct call *call, struct value extra)
 	    { "if_revision", options->if_revision == UINT64_MAX ? VALUE_UNDEF :
 		wire_u64(call->arena, options->if_revision) },
 	    { "path", wire_text_c(call->n_args == 0 ? NULL :
-		call->args[0]) },
-	    { NULL, VALUE_UNDEF } });
+		call->args[0]) });
 
 	return value_merge(call->arena, args, extra);
 }
@@ -154,11 +153,9 @@ run_data_put(const struct call *call)
 	code = client_read_file(call->arena, file, DOCUMENT_BYTES_MAX, &text);
 	if (code != EXIT_OK)
 		return code;
-	return call_change(call, "data put", wire_object(call->arena,
-	    (struct wire_field[]){
+	return call_change(call, "data put", OBJECT(call->arena,
 		{ "from", value_string_c(is_stdin ? "(standard input)" :
-		    file) },
-		{ NULL, VALUE_UNDEF } }), text);
+		    file) }), text);
 }
 
 static enum exit_code
@@ -168,11 +165,9 @@ run_data_source_set(const struct call *call)
 
 	if (is_reference(call))
 		return reject_reference(call);
-	return call_and_print(call, "data source set", wire_object(call->arena,
-	    (struct wire_field[]){
+	return call_and_print(call, "data source set", OBJECT(call->arena,
 		{ "url", value_string_c(call->args[1]) },
-		{ "every_ns", value_int(options->every_ns) },
-		{ NULL, VALUE_UNDEF } }), STR(""));
+		{ "every_ns", value_int(options->every_ns) }), STR(""));
 }
 
 static enum exit_code

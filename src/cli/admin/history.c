@@ -73,8 +73,8 @@ to_table_row(struct arena *arena, struct value row)
 
 	row_decision_read(row, &decision);
 	row_status_read(decision.status, &status);
-	return wire_object(arena,
-	    (struct wire_field[]){ { "time", value_int(decision.time) },
+	return OBJECT(arena,
+	    { "time", value_int(decision.time) },
 		{ "before", decision.before },
 		{ "after", value_defined(after) ? after : decision.before },
 		{ "proposed", decision.proposed },
@@ -82,8 +82,7 @@ to_table_row(struct arena *arena, struct value row)
 		    status.observed == 0 ? VALUE_UNDEF :
 					   wire_u64(arena, status.observed) },
 		{ "version", wire_u64(arena, decision.version) },
-		{ "reason", row_text(decision.reason) },
-		{ NULL, VALUE_UNDEF } });
+		{ "reason", row_text(decision.reason) });
 }
 
 static bool
@@ -247,11 +246,9 @@ run_history(const struct call *call)
 
 	if (code == EXIT_OK)
 		code = client_list(&options->client, call->arena, "history",
-		    wire_object(call->arena,
-			(struct wire_field[]){
+		    OBJECT(call->arena,
 			    { "target", value_string_c(key) },
-			    { "begin", value_int(begin_s) },
-			    { NULL, VALUE_UNDEF } }),
+			    { "begin", value_int(begin_s) }),
 		    0, &rows);
 	if (code != EXIT_OK)
 		return code;

@@ -70,14 +70,13 @@ token_run(const struct call *call)
 		    "expected REGION/ID", call->args[0]);
 	pki_token_new(&token, proof);
 	code = client_call(&options->client, call->arena, "agent token",
-	    wire_object(call->arena, (struct wire_field[]){
+	    OBJECT(call->arena,
 	    { "region", value_string(str_from(name.p, (size_t)slash)) },
 	    { "agent", value_string(str_from(name.p + slash + 1,
 		name.len - (size_t)slash - 1)) },
 	    { "proof", value_string_c(proof) },
 	    { "for_ns", value_int(options->for_ns) },
-	    { "note", wire_text_c(options->note) },
-	    { NULL, VALUE_UNDEF } }), STR(""), &result);
+	    { "note", wire_text_c(options->note) }), STR(""), &result);
 	return code != EXIT_OK ? code : print_token(options, call->arena,
 	    &token, result);
 }

@@ -250,8 +250,8 @@ active_get(const struct fanout *fanout, const struct cluster *cluster, const cha
 	struct arena *arena = fanout->call->arena;
 	struct value result;
 	enum exit_code code = client_call(options_for(fanout, cluster), arena, "bundle show",
-	    wire_object(arena, (const struct wire_field[]){
-		{ "region", value_string_c(region) }, { NULL } }), STR(""), &result);
+	    OBJECT(arena,
+		{ "region", value_string_c(region) }), STR(""), &result);
 
 	if (code == EXIT_OK)
 		active_read(result, ret);
@@ -495,9 +495,8 @@ print_outcome(struct fanout *fanout)
 				    outcomes[state]);
 			buf_printf(&out, "%s %s", first ? "" : ",",
 			    fanout->clusters[k].context);
-			collect_json(fanout, &fanout->clusters[k], wire_object(fanout->call->arena,
-			    (const struct wire_field[]){
-				{ "outcome", value_string_c(outcomes[state]) }, { NULL } }));
+			collect_json(fanout, &fanout->clusters[k], OBJECT(fanout->call->arena,
+				{ "outcome", value_string_c(outcomes[state]) }));
 			first = false;
 		}
 	}

@@ -268,10 +268,10 @@ run_pki_revoke(const struct call *call)
 	if (call->n_args != 0 && pki_subject_from_file(call->args[0], call->arena,
 	    &subject, &description, &diag) != OK)
 		return client_error_diag(EXIT_REFUSED, &diag);
-	return resource_call_and_print(call, "pki revoke", (struct wire_field[]){
+	return resource_call_and_print(call, "pki revoke", FIELDS(
 	    { "subject", value_string_c(subject) },
 	    { "text", wire_text_c(description) },
-	    { "force", value_bool(options->force) }, { NULL, VALUE_UNDEF } });
+	    { "force", value_bool(options->force) }));
 }
 
 static enum exit_code
@@ -292,8 +292,8 @@ run_auth_revocation_list(const struct call *call)
 static enum exit_code
 run_auth_revocation_delete(const struct call *call)
 {
-	return resource_call_and_print(call, "pki forget", (struct wire_field[]){
-	    { "subject", value_string_c(call->args[0]) }, { NULL, VALUE_UNDEF } });
+	return resource_call_and_print(call, "pki forget", FIELDS(
+	    { "subject", value_string_c(call->args[0]) }));
 }
 
 const struct command command_auth_cert_revoke = {

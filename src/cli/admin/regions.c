@@ -69,10 +69,10 @@ run_region_set(const struct call *call)
 			    value_string_c(duration_keys[i]),
 			    duration_value(call->arena, ns));
 	}
-	return resource_call_and_print(call, "region set", (struct wire_field[]){
+	return resource_call_and_print(call, "region set", FIELDS(
 	    { "region", value_string_c(call->args[0]) },
 	    { "mode", value_string_c(options->staging) },
-	    { "rules", rules.len == 0 ? VALUE_UNDEF : rules }, { NULL, VALUE_UNDEF } });
+	    { "rules", rules.len == 0 ? VALUE_UNDEF : rules }));
 }
 
 static enum exit_code
@@ -92,9 +92,8 @@ run_cluster_region_list(const struct call *call)
 static enum exit_code
 run_cluster_region_delete(const struct call *call)
 {
-	return resource_call_and_print(call, "region delete", (struct wire_field[]){
-	    { "region", value_string_c(call->args[0]) },
-	    { NULL, VALUE_UNDEF } });
+	return resource_call_and_print(call, "region delete", FIELDS(
+	    { "region", value_string_c(call->args[0]) }));
 }
 
 const struct command command_cluster_region_set = {

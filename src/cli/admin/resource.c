@@ -151,9 +151,8 @@ resource_call_for_key(const struct call *call, const char *cmd)
 {
 	const struct resource_options *options = call->options;
 	struct value row;
-	enum exit_code code = resource_call(call, cmd, (struct wire_field[]){
-	    { "key", value_string_c(call->args[0]) },
-	    { NULL, VALUE_UNDEF } }, &row);
+	enum exit_code code = resource_call(call, cmd, FIELDS(
+	    { "key", value_string_c(call->args[0]) }), &row);
 
 	if (code != EXIT_OK)
 		return code;
@@ -185,11 +184,10 @@ resource_override(const struct call *call, enum row_object kind, struct value va
 		    str_from_c(options->space != NULL ? options->space : "*"), &key);
 	unscoped.region = unscoped.space = NULL; /* The key carries them. */
 	request.options = &unscoped;
-	code = resource_call_and_print(&request, call->command->name, (struct wire_field[]){
+	code = resource_call_and_print(&request, call->command->name, FIELDS(
 	    { "key", value_string(buf_str(&key)) },
 	    { kind == ROW_TARGET ? "replicas" : "state", value },
-	    { "for_ns", options->override_ns < 0 ? VALUE_UNDEF : value_int(options->override_ns) },
-	    { NULL, VALUE_UNDEF } });
+	    { "for_ns", options->override_ns < 0 ? VALUE_UNDEF : value_int(options->override_ns) }));
 	buf_fini(&key);
 	return code;
 }
@@ -218,10 +216,9 @@ resource_put(const struct call *call, const char *cmd)
 		    "as min: 1" : "the file is empty");
 	if (e != OK)
 		return client_error_diag(EXIT_REFUSED, &diag);
-	return resource_call_and_print(call, cmd, (struct wire_field[]){
+	return resource_call_and_print(call, cmd, FIELDS(
 	    { "key", value_string_c(call->args[0]) },
-	    { "spec", spec }, { "approve", wire_text_c(options->confirm.rollout.approve) },
-	    { NULL, VALUE_UNDEF } });
+	    { "spec", spec }, { "approve", wire_text_c(options->confirm.rollout.approve) }));
 }
 
 enum exit_code
@@ -230,9 +227,8 @@ resource_explain(const struct call *call)
 	const struct resource_options *options = call->options;
 	struct value result;
 	struct buf out = { 0 };
-	enum exit_code code = resource_call(call, "explain", (struct wire_field[]){
-	    { "key", value_string_c(call->args[0]) },
-	    { NULL, VALUE_UNDEF } }, &result);
+	enum exit_code code = resource_call(call, "explain", FIELDS(
+	    { "key", value_string_c(call->args[0]) }), &result);
 
 	if (code != EXIT_OK)
 		return code;

@@ -18,17 +18,16 @@ static const struct option list_table[] = { CLIENT_OPTIONS, OPTION_REGION_OR_ALL
 static enum exit_code
 run_auth_role_grant(const struct call *call)
 {
-	return resource_call_and_print(call, "role grant", (struct wire_field[]){
+	return resource_call_and_print(call, "role grant", FIELDS(
 	    { "principal", value_string_c(call->args[0]) },
-	    { "role", value_string_c(call->args[1]) },
-	    { NULL, VALUE_UNDEF } });
+	    { "role", value_string_c(call->args[1]) }));
 }
 
 static enum exit_code
 run_auth_role_revoke(const struct call *call)
 {
-	return resource_call_and_print(call, "role revoke", (struct wire_field[]){
-	    { "principal", value_string_c(call->args[0]) }, { NULL, VALUE_UNDEF } });
+	return resource_call_and_print(call, "role revoke", FIELDS(
+	    { "principal", value_string_c(call->args[0]) }));
 }
 
 static enum exit_code

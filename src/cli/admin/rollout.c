@@ -51,8 +51,8 @@ request_args(const struct call *call, uint64_t version)
 	const struct rollout_options *options = call->options;
 	struct arena *arena = call->arena;
 
-	return wire_object(arena,
-	    (struct wire_field[]){ { "region", wire_text_c(options->region) },
+	return OBJECT(arena,
+	    { "region", wire_text_c(options->region) },
 		{ "note", wire_text_c(options->note) },
 		{ "next", options->force ? value_bool(true) : VALUE_UNDEF },
 		{ "version",
@@ -60,8 +60,7 @@ request_args(const struct call *call, uint64_t version)
 		{ "if_revision",
 		    options->if_revision == UINT64_MAX ?
 			VALUE_UNDEF :
-			wire_u64(arena, options->if_revision) },
-		{ NULL, VALUE_UNDEF } });
+			wire_u64(arena, options->if_revision) });
 }
 
 static enum exit_code

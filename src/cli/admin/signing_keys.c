@@ -19,18 +19,17 @@ run_auth_signing_key_add(const struct call *call)
 
 	if (code != EXIT_OK)
 		return code;
-	return resource_call_and_print(call, "signing-key add", (struct wire_field[]){
+	return resource_call_and_print(call, "signing-key add", FIELDS(
 	    { "name", value_string_c(call->args[0]) },
 	    { "alg", value_string_c(signing_alg(&options->signing)) },
-	    { "pem", value_string(pem) }, { NULL, VALUE_UNDEF } });
+	    { "pem", value_string(pem) }));
 }
 
 static enum exit_code
 run_auth_signing_key_delete(const struct call *call)
 {
-	return resource_call_and_print(call, "signing-key delete", (struct wire_field[]){
-	    { "name", value_string_c(call->args[0]) },
-	    { NULL, VALUE_UNDEF } });
+	return resource_call_and_print(call, "signing-key delete", FIELDS(
+	    { "name", value_string_c(call->args[0]) }));
 }
 
 static enum exit_code

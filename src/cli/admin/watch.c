@@ -48,9 +48,8 @@ request_args(const struct call *call)
 {
 	const struct watch_options *options = call->options;
 
-	return wire_object(call->arena, (struct wire_field[]){
-	    { "region", wire_text_c(options->region) },
-	    { NULL, VALUE_UNDEF } });
+	return OBJECT(call->arena,
+	    { "region", wire_text_c(options->region) });
 }
 
 /* Appends a short summary of the object's new state. */
@@ -120,12 +119,10 @@ watch_changes(const struct call *call, struct client *client, bool follow,
 	struct client_response response = { .more = false };
 	bool first = true;
 	enum exit_code code = client_send_request(client, "watch", value_merge(
-	    call->arena, request_args(call), wire_object(call->arena,
-	    (struct wire_field[]){
+	    call->arena, request_args(call), OBJECT(call->arena,
 	    { "since", *since == UINT64_MAX ? VALUE_UNDEF :
 		wire_u64(call->arena, *since) },
-	    { "follow", value_bool(follow) },
-	    { NULL, VALUE_UNDEF } })), STR(""));
+	    { "follow", value_bool(follow) })), STR(""));
 
 	while (code == EXIT_OK && (first || response.more)) {
 		struct arena *arena = arena_new();

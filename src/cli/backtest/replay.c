@@ -161,11 +161,10 @@ read_history(struct replay_job *job)
 	struct arena *arena = job->arena;
 
 	return replay_pages(job->client, arena, "history",
-	    wire_object(arena,
-		(struct wire_field[]){
+	    OBJECT(arena,
 		    { "region", value_string_c(job->options->region) },
 		    { "begin", value_int(job->from_s - BACKTEST_WARMUP_S) },
-		    { "checkpoints", value_bool(true) }, { NULL, VALUE_UNDEF } }),
+		    { "checkpoints", value_bool(true) }),
 	    on_history_page, job);
 }
 
@@ -175,12 +174,10 @@ read_metrics(struct replay_job *job)
 	struct arena *arena = job->arena;
 	enum exit_code code = replay_pages(job->client, arena,
 	    "history metrics",
-	    wire_object(arena,
-		(struct wire_field[]){
+	    OBJECT(arena,
 		    { "region", value_string_c(job->options->region) },
 		    { "width", value_int(job->width_s) },
-		    { "begin", value_int(job->from_s - BACKTEST_WARMUP_S) },
-		    { NULL, VALUE_UNDEF } }),
+		    { "begin", value_int(job->from_s - BACKTEST_WARMUP_S) }),
 	    on_metrics_page, job);
 
 	for (size_t i = 0; code == EXIT_OK && i < job->n_shards; i++)
@@ -201,8 +198,8 @@ download_baseline(struct replay_job *job, struct str region, struct buf *ret)
 	if (job->baseline_version != 0)
 		return replay_download(job->client, job->arena, region, STR(""),
 		    job->baseline_version, ret, &job->diag);
-	code = client_send_request(job->client, "bundle show", wire_object(job->arena,
-	    (struct wire_field[]){ { "region", value_string(region) }, { NULL, VALUE_UNDEF } }),
+	code = client_send_request(job->client, "bundle show", OBJECT(job->arena,
+	    { "region", value_string(region) }),
 	    STR(""));
 	if (code == EXIT_OK)
 		code = client_receive_response(job->client, false, &response);
@@ -304,10 +301,8 @@ run_backtest(struct replay_job *job)
 	struct backtest_options opts = { .from_s = job->from_s,
 		.to_s = job->to_s };
 	struct arena *arena = job->arena;
-	struct value args = wire_object(arena,
-	    (struct wire_field[]){
-		{ "region", value_string_c(options->region) },
-		{ NULL, VALUE_UNDEF } });
+	struct value args = OBJECT(arena,
+		{ "region", value_string_c(options->region) });
 	struct client_rows targets, circuits;
 	enum exit_code code = client_list(&options->client, arena,
 	    "target list", args, 0, &targets);

@@ -74,15 +74,13 @@ replay_download(struct client *client, struct arena *arena, struct str region,
 
 	do {
 		code = client_send_request(client, "history blob",
-		    wire_object(arena,
-			(struct wire_field[]){
+		    OBJECT(arena,
 			    { "region", value_string(region) },
 			    { "digest", row_text(digest) },
 			    { "version",
 				version == 0 ? VALUE_UNDEF :
 					       wire_u64(arena, version) },
-			    { "offset", wire_u64(arena, ret->len) },
-			    { NULL, VALUE_UNDEF } }),
+			    { "offset", wire_u64(arena, ret->len) }),
 		    STR(""));
 		if (code == EXIT_OK)
 			code = client_receive_response(client, false, &response);
@@ -196,15 +194,13 @@ record_mismatch(struct replay *replay, const struct row_decision *decision,
 		return;
 	avec_push(arena, &replay->mismatches,
 	    value_copy(arena,
-		wire_object(arena,
-		    (struct wire_field[]){
+		OBJECT(arena,
 			{ "key", value_string(decision->key) },
 			{ "revision", wire_u64(arena, decision->revision) },
 			{ "time", value_int(decision->time) },
 			{ "difference", value_string_c(result->difference) },
 			{ "decided_by", value_string(result->program) },
-			{ "replayed_by", value_string_c(REGENT_VERSION) },
-			{ NULL, VALUE_UNDEF } })));
+			{ "replayed_by", value_string_c(REGENT_VERSION) })));
 }
 
 static void
@@ -251,9 +247,8 @@ replay_pages(struct client *client, struct arena *next_arena, const char *comman
 		client_set_arena(client, arena);
 		code = client_send_request(client, command,
 		    value_merge(arena, args,
-			wire_object(arena,
-			    (struct wire_field[]){
-				{ "cursor", from }, { NULL, VALUE_UNDEF } })),
+			OBJECT(arena,
+				{ "cursor", from })),
 		    STR(""));
 		if (code == EXIT_OK)
 			code = client_receive_response(client, false, &response);
@@ -330,14 +325,13 @@ replay_unrecorded(struct replay *replay, const struct value *rows, size_t n)
 	IGNORE_RESULT(read_decision(rows[0], &first));
 	IGNORE_RESULT(read_decision(rows[n - 1], &last));
 	code = replay_pages(replay->client, replay->call->arena, "history",
-	    wire_object(arena,
-		(struct wire_field[]){
+	    OBJECT(arena,
 		    { "region", wire_text_c(options->region) },
 		    { "target", wire_text_c(options->target) },
 		    { "begin", value_int(first.time / NS_PER_S) },
 		    { "end", value_int(last.time / NS_PER_S + 1) },
 		    { "with_inputs", value_bool(true) },
-		    { "prefer_recorded", value_bool(true) }, { NULL, VALUE_UNDEF } }),
+		    { "prefer_recorded", value_bool(true) }),
 	    on_recordings_page, &batch);
 	for (size_t i = 0; code == EXIT_OK && i < n; i++)
 		if (!batch.found[i])
@@ -379,12 +373,11 @@ replay_all(struct replay *replay)
 	int64_t begin_s = (clock_wall_ns() - options->since_ns) / NS_PER_S;
 
 	return replay_pages(replay->client, arena, "history",
-	    wire_object(arena,
-		(struct wire_field[]){
+	    OBJECT(arena,
 		    { "region", wire_text_c(options->region) },
 		    { "target", wire_text_c(options->target) },
 		    { "begin", value_int(begin_s) },
-		    { "with_inputs", value_bool(true) }, { NULL, VALUE_UNDEF } }),
+		    { "with_inputs", value_bool(true) }),
 	    on_decisions_page, replay);
 }
 
@@ -443,8 +436,8 @@ result_value(const struct replay *replay)
 {
 	struct arena *arena = replay->call->arena;
 
-	return wire_object(arena,
-	    (struct wire_field[]){ { "decisions", wire_u64(arena, replay->n) },
+	return OBJECT(arena,
+	    { "decisions", wire_u64(arena, replay->n) },
 		{ "differing", wire_u64(arena, replay->differ) },
 		{ "other_versions",
 		    wire_u64(arena, replay->other_versions) },
@@ -454,8 +447,7 @@ result_value(const struct replay *replay)
 					   value_string_c(replay->last_error) },
 		{ "first",
 		    value_array(replay->mismatches.items,
-			replay->mismatches.n) },
-		{ NULL, VALUE_UNDEF } });
+			replay->mismatches.n) });
 }
 
 static enum exit_code

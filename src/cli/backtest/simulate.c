@@ -268,13 +268,11 @@ write_json(const struct call *call, const struct sim_scenario *scenario,
 
 	for (size_t k = 0; k < n; k++)
 		all[k] = run_value(call->arena, &runs[k]);
-	value_to_json(wire_object(call->arena,
-			  (struct wire_field[]){
+	value_to_json(OBJECT(call->arena,
 			      { "scenario", value_string(scenario->name) },
 			      { "about", value_string(scenario->about) },
 			      { "seed", wire_u64(call->arena, options->seed) },
-			      { "policies", value_array(all, n) },
-			      { NULL, VALUE_UNDEF } }),
+			      { "policies", value_array(all, n) }),
 	    JSON_COMPACT, out);
 	buf_add_byte(out, '\n');
 }

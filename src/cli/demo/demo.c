@@ -149,8 +149,8 @@ static enum err
 query(struct demo *demo, const char *cmd, const char *argument, struct value value,
     struct value *ret, struct diag *diag)
 {
-	return demo_daemons_query(&demo->daemons, demo->scratch, cmd, wire_object(demo->scratch,
-	    (struct wire_field[]){ { argument, value }, { NULL, VALUE_UNDEF } }), ret, diag);
+	return demo_daemons_query(&demo->daemons, demo->scratch, cmd, OBJECT(demo->scratch,
+	    { argument, value }), ret, diag);
 }
 
 static enum err

@@ -67,8 +67,7 @@ doctor_list(struct doctor *doctor, const char *cmd, const char *region)
 {
 	struct client_rows rows;
 	enum exit_code code = client_list(&doctor->options->client, doctor->arena, cmd,
-	    wire_object(doctor->arena, (struct wire_field[]){ { "region", wire_text_c(region) },
-		{ NULL, VALUE_UNDEF } }), 0, &rows);
+	    OBJECT(doctor->arena, { "region", wire_text_c(region) }), 0, &rows);
 
 	if (code == EXIT_OK)
 		return rows.all;

@@ -89,11 +89,10 @@ run_notify_add(const struct call *call)
 	while (url.len != 0 && isspace((unsigned char)url.p[url.len - 1]))
 		url.len--;
 	if (code == EXIT_OK)
-		code = resource_call(call, "notify add", (struct wire_field[]){
+		code = resource_call(call, "notify add", FIELDS(
 		    { "name", value_string_c(name) }, { "webhook", value_string(url) },
 		    { "format", wire_text_c(options->format ? formats[options->format] : NULL) },
-		    { "on", options->on.given ? value_array(on, options->on.n) : VALUE_UNDEF },
-		    { NULL, VALUE_UNDEF } }, &result);
+		    { "on", options->on.given ? value_array(on, options->on.n) : VALUE_UNDEF }), &result);
 	if (code != EXIT_OK)
 		return code;
 	format = wire_str_or(result, "format", STR(""));
@@ -105,8 +104,8 @@ run_notify_add(const struct call *call)
 static enum exit_code
 call_for_name(const struct call *call, struct value *ret)
 {
-	return resource_call(call, call->command->name, (struct wire_field[]){
-	    { "name", value_string_c(call->args[0]) }, { NULL, VALUE_UNDEF } }, ret);
+	return resource_call(call, call->command->name, FIELDS(
+	    { "name", value_string_c(call->args[0]) }), ret);
 }
 
 static enum exit_code

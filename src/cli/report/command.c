@@ -50,12 +50,11 @@ run_report(const struct call *call)
 	if (code == EXIT_OK && call->n_args != 0)
 		code = key_expand(&client, call->arena, call->args[0], "target list", &key);
 	if (code == EXIT_OK)
-		code = client_call(&client, call->arena, "report", wire_object(call->arena,
-		    (struct wire_field[]){ { "target", wire_text_c(key) },
+		code = client_call(&client, call->arena, "report", OBJECT(call->arena,
+		    { "target", wire_text_c(key) },
 			{ "region", wire_text_c(options->region) },
 			{ "namespace", wire_text_c(options->namespace) },
-			{ "period_s", value_int(options->since_ns / NS_PER_S) },
-			{ NULL, VALUE_UNDEF } }), STR(""), &report);
+			{ "period_s", value_int(options->since_ns / NS_PER_S) }), STR(""), &report);
 	if (code != EXIT_OK)
 		return code;
 	if (key != NULL && value_to_double(show_value_at(report, "totals.targets")) == 0) {

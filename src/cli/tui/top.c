@@ -444,13 +444,13 @@ set_override(struct top *top, const struct screen_object *object)
 		return;
 	IGNORE_RESULT(request(top, top->arena,
 	    object->circuit ? "circuit override" : "target override",
-	    (const struct wire_field[]){ { "key", value_string(object->key) },
+	    FIELDS({ "key", value_string(object->key) },
 		{ "state",
 		    object->circuit ? value_string_c(input) : VALUE_UNDEF },
 		{ "replicas",
 		    object->circuit ? VALUE_UNDEF : value_int(replicas) },
 		{ "for_ns", ns == 0 ? VALUE_UNDEF : value_int(ns) },
-		{ "note", value_string_c(note) }, { NULL, VALUE_UNDEF } },
+		{ "note", value_string_c(note) }),
 	    &ignored));
 }
 
@@ -463,10 +463,9 @@ remove_override(struct top *top, const struct screen_object *object)
 	if (prompt("Reason for removing the override: ", note) && note[0] != '\0')
 		IGNORE_RESULT(request(top, top->arena,
 		    object->circuit ? "circuit release" : "target release",
-		    (const struct wire_field[]){
+		    FIELDS(
 			{ "key", value_string(object->key) },
-			{ "note", value_string_c(note) },
-			{ NULL, VALUE_UNDEF } },
+			{ "note", value_string_c(note) }),
 		    &ignored));
 }
 

@@ -223,9 +223,9 @@ on_token_checked(struct request *request, enum err code, const char *text,
 		text = diag.text;
 	}
 	if (code == OK)
-		value_to_json(wire_object(request->arena,
-		    (struct wire_field[]){ { "certificate", certificate },
-		    { "authorities", authorities }, { NULL, VALUE_UNDEF } }),
+		value_to_json(OBJECT(request->arena,
+		    { "certificate", certificate },
+		    { "authorities", authorities }),
 		    JSON_COMPACT, &response.body);
 	else
 		http_fail(&response, http_status(code), "%s",

@@ -331,13 +331,12 @@ review_value(const struct submission *submission)
 {
 	const struct dry_run_result *result = &submission->dry_run;
 
-	return wire_object(submission->arena, (struct wire_field[]){
+	return OBJECT(submission->arena,
 	    { "held", must_hold(submission) ? value_string(result->reason) : VALUE_UNDEF },
 	    { "inconclusive", result->may_pass_later ? value_bool(true) : VALUE_UNDEF },
 	    { "approval", row_text(submission->args.approve) },
 	    { "peaks", result->verdict == ROW_VERDICT_PASSED ? result->peaks : VALUE_UNDEF },
-	    { "purge", submission->args.purge ? value_bool(true) : VALUE_UNDEF },
-	    { NULL, VALUE_UNDEF } });
+	    { "purge", submission->args.purge ? value_bool(true) : VALUE_UNDEF });
 }
 
 static void
@@ -393,11 +392,10 @@ on_validated(void *data)
 		finish(submission, OK, "", VALUE_UNDEF, 0);
 	else if (submission->args.dry_run ||
 	    (submission->args.stop_on_difference && value_defined(submission->dry_run.findings)))
-		finish_with_findings(submission, wire_object(submission->arena,
-		    (struct wire_field[]){ { "valid", value_bool(true) },
+		finish_with_findings(submission, OBJECT(submission->arena,
+		    { "valid", value_bool(true) },
 			{ "stored", value_bool(false) },
-			{ "sha256", row_text(str_from_c(submission->sha256)) },
-			{ NULL, VALUE_UNDEF } }), 0);
+			{ "sha256", row_text(str_from_c(submission->sha256)) }), 0);
 	else if (d->deletion)
 		propose(submission);
 	else

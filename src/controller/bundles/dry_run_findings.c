@@ -354,9 +354,9 @@ peaks_value(const struct run *run)
 	for (; n < run->evaluated && n < PEAKS_MAX && remaining_share(&run->findings[n]) < 1; n++) {
 		const struct peak *peak = &run->findings[n].peak;
 
-		items[n] = wire_object(run->arena, (struct wire_field[]){
+		items[n] = OBJECT(run->arena,
 		    { "key", value_string(peak->key) }, { "time", value_int(peak->time) },
-		    { "replicas", wire_u64(run->arena, peak->replicas) }, { NULL, VALUE_UNDEF } });
+		    { "replicas", wire_u64(run->arena, peak->replicas) });
 	}
 	return value_array(items, n);
 }
@@ -485,7 +485,7 @@ dry_run_findings(const struct dry_run_options *options, struct pipeline_tick *ti
 		stress_sample(&run);
 	tick->fuel_used = NULL;
 	findings = findings_value(&run);
-	return wire_object(run.arena, (struct wire_field[]){ { "findings", findings },
+	return OBJECT(run.arena, { "findings", findings },
 	    { "peaks", peaks }, { "settings", value_string_c(settings_text(&run)) },
-	    { "may_pass_later", value_bool(!run.out_of_fuel) }, { NULL, VALUE_UNDEF } });
+	    { "may_pass_later", value_bool(!run.out_of_fuel) });
 }

@@ -335,11 +335,9 @@ submit_bundle(struct source *source, const struct row_document *row)
 	request->forwarding.forwarded = true; /* disables forwarding and retries */
 	request->forwarding.deadline_ns = clock_mono_ns() +
 	    PULL_PUSH_TIMEOUT_MS * NS_PER_MS;
-	request->args = value_copy(request->arena, wire_object(request->arena,
-	    (struct wire_field[]){
+	request->args = value_copy(request->arena, OBJECT(request->arena,
 		{ "region", value_string(row->region) },
-		{ "from", value_string(row->source.url) },
-		{ NULL, VALUE_UNDEF } }));
+		{ "from", value_string(row->source.url) }));
 	request_routing_read(request->args, &request->routing);
 	bundle_push(source->poller->service, request, source->revision);
 }
@@ -664,11 +662,10 @@ source_list_failures(struct request *request, struct state_view *view,
 
 		row_document_read(rows.items[i], &row);
 		if (row.error.known)
-			items[n++] = wire_object(arena, (struct wire_field[]){
+			items[n++] = OBJECT(arena,
 			    { "region", value_string(row.region) },
 			    { "url", value_string(row.source.url) },
-			    { "reason", value_string(row.error.text) },
-			    { NULL, VALUE_UNDEF } });
+			    { "reason", value_string(row.error.text) });
 	}
 	*ret = value_array(items, n);
 	return OK;

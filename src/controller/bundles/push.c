@@ -408,8 +408,8 @@ on_uploaded(enum err e, const struct state_result *result, void *data)
 	    .note = wire_text(push->args.note),
 	    .from = wire_text(push->args.from),
 	    .activate = value_bool(push->args.activate.tag != VALUE_FALSE && !must_hold(push)),
-	    .review = !must_hold(push) ? VALUE_UNDEF : wire_object(arena, (struct wire_field[]){
-		{ "held", value_string(push->dry_run.reason) }, { NULL, VALUE_UNDEF } }),
+	    .review = !must_hold(push) ? VALUE_UNDEF : OBJECT(arena,
+		{ "held", value_string(push->dry_run.reason) }),
 	    .rules = must_hold(push) ? VALUE_UNDEF : push->plan.rules,
 	    .source_revision = push->source_revision == 0 ? VALUE_UNDEF :
 		wire_u64(arena, push->source_revision)));
@@ -425,13 +425,12 @@ finish_dry_run(const struct push *push)
 
 	if (!push->args.dry_run)
 		return false;
-	request_done(request, with_findings(push, wire_object(request->arena,
-	    (struct wire_field[]){ { "valid", value_bool(true) },
+	request_done(request, with_findings(push, OBJECT(request->arena,
+	    { "valid", value_bool(true) },
 		{ "stored", value_bool(false) },
 		{ "needs_approval", must_hold(push) ? value_string(push->dry_run.reason) :
 		    VALUE_UNDEF },
-		{ "sha256", value_string_c(push->sha256) },
-		{ NULL, VALUE_UNDEF } })), 0);
+		{ "sha256", value_string_c(push->sha256) })), 0);
 	return true;
 }
 

@@ -67,16 +67,15 @@ annotation_value(struct arena *arena, const struct row_audit *row, size_t i)
 {
 	bool object = is_about_object(i);
 
-	return wire_object(arena,
-	    (struct wire_field[]){ { "time", value_int(row->time / NS_PER_S) },
+	return OBJECT(arena,
+	    { "time", value_int(row->time / NS_PER_S) },
 		{ "kind", value_string_c(annotations[i].kind) },
 		{ "key", object ? value_string(row->key) : VALUE_UNDEF },
 		{ "region", value_string(state_path_scope(row->key).region) },
 		{ "user", row_text(row->user) }, { "note", row_text(row->note) },
 		{ "label",
 		    value_string_c(short_text(arena, row->key,
-			annotations[i].label, row->args)) },
-		{ NULL, VALUE_UNDEF } });
+			annotations[i].label, row->args)) });
 }
 
 enum err

@@ -361,9 +361,9 @@ links_value(const struct config_list *links, struct arena *arena)
 		const char *link = links->items[i];
 		size_t len = strcspn(link, "=");
 
-		items[i] = wire_object(arena, (struct wire_field[]){
+		items[i] = OBJECT(arena,
 		    { "name", value_string(str_from(link, len)) },
-		    { "url", value_string_c(link + len + 1) }, { NULL, VALUE_UNDEF } });
+		    { "url", value_string_c(link + len + 1) });
 	}
 	return links->n == 0 ? VALUE_UNDEF : value_array(items, links->n);
 }
@@ -374,14 +374,13 @@ serve_whoami(struct dashboard *dashboard, const struct viewer *viewer,
 {
 	struct arena *arena = arena_new();
 
-	value_to_json(wire_object(arena, (struct wire_field[]){
+	value_to_json(OBJECT(arena,
 	    { "name", viewer->authenticated ? value_string_c(viewer->principal.name) :
 		VALUE_UNDEF },
 	    { "can_write", value_bool(viewer->authenticated) },
 	    { "oidc", dashboard->rt->oidc == NULL ? VALUE_UNDEF : value_bool(true) },
 	    { "roles", roles_value(dashboard, arena, viewer) },
-	    { "links", links_value(&dashboard->rt->config->dashboard_links, arena) },
-	    { NULL, VALUE_UNDEF } }), JSON_COMPACT, &response->body);
+	    { "links", links_value(&dashboard->rt->config->dashboard_links, arena) }), JSON_COMPACT, &response->body);
 	buf_add_byte(&response->body, '\n');
 	arena_free(arena);
 }

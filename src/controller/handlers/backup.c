@@ -144,13 +144,12 @@ on_created(void *data)
 	backup->timer = net_timer_new(backup->handlers->rt->loop, backup_idle,
 	    backup);
 	net_timer_start(backup->timer, BACKUP_IDLE_MS, 0);
-	request_done(request, wire_object(arena, (struct wire_field[]){
+	request_done(request, OBJECT(arena,
 	    { "backup", wire_u64(arena, backup->number) },
 	    { "bytes", wire_u64(arena, backup->summary.bytes) },
 	    { "rows", wire_u64(arena, backup->summary.rows) },
 	    { "revision", wire_u64(arena, backup->summary.revision) },
-	    { "time", value_int(backup->summary.time) },
-	    { NULL, VALUE_UNDEF } }), 0);
+	    { "time", value_int(backup->summary.time) }), 0);
 }
 
 static void

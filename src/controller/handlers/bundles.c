@@ -17,12 +17,11 @@ with_active(struct request *request, struct value row, struct value list)
 		row_active_read(list.items[i], &active);
 		if (str_eq(active.region, version.region) &&
 		    active.version == version.version)
-			return value_merge(request->arena, row, wire_object(
-			    request->arena, (struct wire_field[]){
+			return value_merge(request->arena, row, OBJECT(
+			    request->arena,
 			    { "active", value_bool(true) },
 			    { "activation", wire_u64(request->arena,
-				active.activation) },
-			    { NULL, VALUE_UNDEF } }));
+				active.activation) }));
 	}
 	return row;
 }

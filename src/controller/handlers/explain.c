@@ -374,7 +374,7 @@ now_value(struct explain *explain, const struct pipeline_tick *tick,
 		explanation = explain_rules(explain, &eval, policy,
 		    pipeline_policy_scaling(policy));
 	}
-	return wire_object(arena, (struct wire_field[]){
+	return OBJECT(arena,
 	    { "time", value_int(tick->tick_ns) },
 	    { "size", row_size_value(result->size) },
 	    { "requested", input.requested_replicas },
@@ -395,8 +395,7 @@ now_value(struct explain *explain, const struct pipeline_tick *tick,
 	    { "queried_at", value_int(explain->queried_ns) },
 	    { "trace", now_trace(result, arena) },
 	    { "input", result->input },
-	    { "explanation", explanation },
-	    { NULL, VALUE_UNDEF } });
+	    { "explanation", explanation });
 }
 
 static void
@@ -567,8 +566,7 @@ explain_done(void *data)
 		return;
 	}
 	request_done(explain->request,
-	    wire_object(explain->request->arena,
-		(struct wire_field[]){
+	    OBJECT(explain->request->arena,
 		    { "object",
 			explain->kind == ROW_CIRCUIT ?
 			    pipeline_circuit_for_display(explain->request->arena,
@@ -599,8 +597,7 @@ explain_done(void *data)
 		    { "rules", explain->rules }, { "explanation", explain->reasons },
 		    { "rules_error", row_text(str_from_c(explain->rules_error)) },
 		    { "data_changed",
-			explain->other_data ? value_bool(true) : VALUE_UNDEF },
-		    { NULL, VALUE_UNDEF } }),
+			explain->other_data ? value_bool(true) : VALUE_UNDEF }),
 	    0);
 }
 

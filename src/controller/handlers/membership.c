@@ -75,10 +75,8 @@ audit_request(struct request *request, const char *event, const char *change)
 static void
 respond_member(struct request *request, uint64_t member)
 {
-	request_done(request, wire_object(request->arena,
-	    (struct wire_field[]){
-		{ "member", wire_u64(request->arena, member) },
-		{ NULL, VALUE_UNDEF } }), 0);
+	request_done(request, OBJECT(request->arena,
+		{ "member", wire_u64(request->arena, member) }), 0);
 }
 
 static void

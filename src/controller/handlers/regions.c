@@ -26,13 +26,12 @@ run_region_list(struct request *request)
 		    &revision, &diag);
 		if (e == OK)
 			e = staging_setting(view, value_str(names.items[i]), arena, &rules, &diag);
-		rows[i] = wire_object(arena, (struct wire_field[]){
+		rows[i] = OBJECT(arena,
 		    { "region", names.items[i] },
 		    { "revision", wire_u64(arena, revision) },
 		    { "staging", value_string_c(rules.tag == VALUE_OBJECT ? "on" :
 			value_defined(rules) ? "off" : "bundle") },
-		    { "rules", rules.tag == VALUE_OBJECT ? rules : VALUE_UNDEF },
-		    { NULL, VALUE_UNDEF } });
+		    { "rules", rules.tag == VALUE_OBJECT ? rules : VALUE_UNDEF });
 	}
 	state_view_close(view);
 	respond_with(request, e,

@@ -57,12 +57,10 @@ run_rollout_list(struct request *request)
 		    (request->routing.region.len == 0 ||
 			str_eq(active.region, request->routing.region)))
 			rows[n++] = value_merge(arena, active.rollout.raw,
-			    wire_object(arena,
-				(struct wire_field[]){
+			    OBJECT(arena,
 				    { "region", value_string(active.region) },
 				    { "active",
-					wire_u64(arena, active.version) },
-				    { NULL, VALUE_UNDEF } }));
+					wire_u64(arena, active.version) }));
 	}
 	request_done(request, value_array(rows, n), 0);
 }

@@ -30,10 +30,10 @@ history_status(const struct history_writer *writer, struct arena *arena)
 {
 	struct history_extent extent = history_writer_extent(writer);
 
-	return writer == NULL ? VALUE_UNDEF : wire_object(arena, (struct wire_field[]){
+	return writer == NULL ? VALUE_UNDEF : OBJECT(arena,
 	    { "days", value_number_from_double(arena, extent.days) },
 	    { "retention_days", value_int(HISTORY_KEEP_DAYS) },
-	    { "bytes", wire_u64(arena, extent.bytes) }, { NULL, VALUE_UNDEF } });
+	    { "bytes", wire_u64(arena, extent.bytes) });
 }
 
 /* Returns this member's own status. Totals over all regions need a global role. */
@@ -55,8 +55,8 @@ member_status(struct request *request)
 			state = (struct state_status){ 0 };
 		state_view_close(view);
 	}
-	return wire_object(arena,
-	    (struct wire_field[]){ { "id", wire_u64(arena, cluster.id) },
+	return OBJECT(arena,
+	    { "id", wire_u64(arena, cluster.id) },
 		{ "role", role_value(cluster.role) },
 		{ "leader", wire_u64(arena, cluster.leader_id) },
 		{ "term", wire_u64(arena, cluster.term) },
@@ -76,8 +76,7 @@ member_status(struct request *request)
 		{ "uptime_s",
 		    value_int((clock_wall_ns() -
 				  get_handlers(request)->rt->started_ns) /
-			NS_PER_S) },
-		{ NULL, VALUE_UNDEF } });
+			NS_PER_S) });
 }
 
 /* Returns this member's status for a survey. */
@@ -273,7 +272,7 @@ respond_cluster_status(struct survey *survey)
 		struct member_report report;
 
 		member_report_read(survey->reports[i], &report);
-		rows[i] = wire_object(arena, (struct wire_field[]){
+		rows[i] = OBJECT(arena,
 		    { "id", wire_u64(arena, m->id) },
 		    { "address", value_string_c(m->address) },
 		    { "role", responded ? report.role :
@@ -296,15 +295,12 @@ respond_cluster_status(struct survey *survey)
 		    { "mismatch_index", m->differs_at == 0 ? VALUE_UNDEF :
 			wire_u64(arena, m->differs_at) },
 		    { "clock_ms", m->clock_ms == 0 ? VALUE_UNDEF :
-			value_int(m->clock_ms) },
-		    { NULL, VALUE_UNDEF } });
+			value_int(m->clock_ms) });
 	}
-	request_done(survey->request, wire_object(arena,
-	    (struct wire_field[]){
+	request_done(survey->request, OBJECT(arena,
 		{ "leader", wire_u64(arena, survey->cluster.leader_id) },
 		{ "term", wire_u64(arena, survey->cluster.term) },
-		{ "members", value_array(rows, survey->cluster.n_members) },
-		{ NULL, VALUE_UNDEF } }), 0);
+		{ "members", value_array(rows, survey->cluster.n_members) }), 0);
 }
 
 static void

@@ -52,10 +52,9 @@ static struct value
 encode_problem(struct problem problem, struct arena *arena)
 {
 	problem.id = problem.label = ""; /* The receiver's scan sets them. */
-	return value_merge(arena, problem_to_value(&problem, arena), wire_object(arena,
-	    (struct wire_field[]){ { "instance", wire_text(problem.instance) },
-		{ "delay_s", value_int(problem.delay_s) }, { "hold_s", value_int(problem.hold_s) },
-		{ NULL, VALUE_UNDEF } }));
+	return value_merge(arena, problem_to_value(&problem, arena), OBJECT(arena,
+	    { "instance", wire_text(problem.instance) },
+		{ "delay_s", value_int(problem.delay_s) }, { "hold_s", value_int(problem.hold_s) }));
 }
 
 static struct value
@@ -85,13 +84,13 @@ run_member_health(struct request *request)
 	if (scan.found.n > PROBLEMS_MAX)
 		log_warn_ratelimited(&reports->limit_warning, "too many problems to pass to the "
 		    "other members: found=%zu max=%d", scan.found.n, PROBLEMS_MAX);
-	request_done(request, wire_object(arena, (struct wire_field[]){
+	request_done(request, OBJECT(arena,
 	    { "node", host_status_read(rt->config->data_dir, rt->pki, arena) },
 	    { "reads", status_cache_list_reads(reports->sources->status_cache, arena) },
 	    { "agents", count_agents(reports, arena) },
 	    { "transferred_s", value_int(cluster_transferred_s(
 		replica_cluster(request->replica))) },
-	    { "problems", value_array(items.items, items.n) }, { NULL, VALUE_UNDEF } }), 0);
+	    { "problems", value_array(items.items, items.n) }), 0);
 }
 
 static const struct rpc_command member_report_commands[] = {

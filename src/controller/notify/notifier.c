@@ -96,13 +96,12 @@ store_changes(struct receiver *receiver)
 
 	if (!changed)
 		goto out;
-	delivery = wire_object(arena, (struct wire_field[]){
+	delivery = OBJECT(arena,
 	    { "time", receiver->delivered_ns == 0 ? VALUE_UNDEF :
 		value_int(receiver->delivered_ns) },
 	    { "error", row_text(str_from_c(receiver->error)) },
 	    { "failing", value_bool(receiver->n_failures > FAILURES_TOLERATED) },
-	    { "overflow", value_bool(receiver->outbox.overflow) },
-	    { NULL, VALUE_UNDEF } });
+	    { "overflow", value_bool(receiver->outbox.overflow) });
 	command.args = wire_object(arena, ARGS_FIELDS(record_delivery,
 	    .region = value_string(receiver->row.region), .name = value_string(receiver->row.name),
 	    .created = wire_u64(arena, receiver->row.created), .delivery = delivery,
@@ -424,8 +423,8 @@ on_test_reply(void *owner, const struct http_reply *reply)
 	if (record_attempt(receiver, reply)) {
 		receiver->delivery_changed = true;
 		pause_for(receiver, MESSAGE_GAP_MS); /* This ends a longer backoff. */
-		request_done(request, wire_object(request->arena, (struct wire_field[]){
-		    { "status", value_int(reply->status) }, { NULL, VALUE_UNDEF } }), 0);
+		request_done(request, OBJECT(request->arena,
+		    { "status", value_int(reply->status) }), 0);
 	} else {
 		request_fail(request, ERR_REFUSED, "cannot deliver to receiver " STR_FMT ": %s",
 		    STR_ARG(receiver->row.name), receiver->error);

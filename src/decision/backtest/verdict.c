@@ -6,9 +6,9 @@
 static struct value
 pair_value(struct arena *arena, double baseline, double candidate)
 {
-	return wire_object(arena, (struct wire_field[]){
+	return OBJECT(arena,
 	    { "current", metric_round(arena, baseline) },
-	    { "candidate", metric_round(arena, candidate) }, { NULL, VALUE_UNDEF } });
+	    { "candidate", metric_round(arena, candidate) });
 }
 
 static const char *

@@ -131,11 +131,10 @@ activate(struct apply *a, struct edit *d, struct data_version *v, struct str not
 struct value
 held_change_value(struct apply *a, uint64_t version, struct str reason, bool retry)
 {
-	return wire_object(a->arena, (struct wire_field[]){
+	return OBJECT(a->arena,
 	    { "version", wire_u64(a->arena, version) }, { "reason", value_string(reason) },
 	    { "retry", retry ? value_bool(true) : VALUE_UNDEF },
-	    { "time", value_int(a->time) }, { "revision", wire_u64(a->arena, a->revision) },
-	    { NULL, VALUE_UNDEF } });
+	    { "time", value_int(a->time) }, { "revision", wire_u64(a->arena, a->revision) });
 }
 
 /* Drops versions beyond the limits, but never the active one, its predecessor or the held
@@ -175,7 +174,7 @@ history_value(const struct edit *d)
 	for (size_t i = 0; i < d->n; i++) {
 		const struct data_version *v = &d->versions[i];
 
-		items[i] = wire_object(arena, (struct wire_field[]){
+		items[i] = OBJECT(arena,
 		    { "version", wire_u64(arena, v->version) }, { "sha256", row_text(v->sha256) },
 		    { "size", wire_u64(arena, v->size) }, { "status", row_text(v->status) },
 		    { "previous", wire_u64(arena, v->previous) },
@@ -183,15 +182,15 @@ history_value(const struct edit *d)
 		    { "polled", value_bool(v->polled) }, { "user", row_text(v->user) },
 		    { "time", value_int(v->time) }, { "note", row_text(v->note) },
 		    { "from", row_text(v->from) }, { "approved_by", row_text(v->approved_by) },
-		    { "approval", row_text(v->approval) }, { NULL, VALUE_UNDEF } });
+		    { "approval", row_text(v->approval) });
 	}
-	return wire_object(arena, (struct wire_field[]){
+	return OBJECT(arena,
 	    { "region", row_text(d->before.region) }, { "path", row_text(d->before.path) },
 	    { "versions", value_array(items, d->n) },
 	    { "version", wire_u64(arena, d->history.version) },
 	    { "newest", wire_u64(arena, d->history.newest) },
 	    { "time", value_int(d->history.time) }, { "dropped", value_int(d->history.dropped) },
-	    { "peaks", d->history.peaks }, { NULL, VALUE_UNDEF } });
+	    { "peaks", d->history.peaks });
 }
 
 /* Storage */

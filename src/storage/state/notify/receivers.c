@@ -45,12 +45,11 @@ apply_add_receiver(struct apply *a, const struct state_command *c, struct value 
 	if (e != OK)
 		return e;
 	receiver_row_read(row, &old);
-	row = value_merge(a->arena, c->args, wire_object(a->arena, (struct wire_field[]){
+	row = value_merge(a->arena, c->args, OBJECT(a->arena,
 	    { "created", wire_u64(a->arena, old.created != 0 ? old.created : a->revision) },
 	    { "revision", wire_u64(a->arena, a->revision) },
 	    { "user", value_string(a->principal) },
-	    { "time", value_int(a->time) },
-	    { NULL, VALUE_UNDEF } }));
+	    { "time", value_int(a->time) }));
 	e = row_put(a->txn, STORE_RECEIVER, &key, row, a->diag);
 	a->changed = e == OK;
 	*ret = receiver_result(a, row);
@@ -160,18 +159,17 @@ incidents_delete_orphans(struct apply *a)
 enum err
 incidents_end_lost(struct apply *a, const struct store_key *receiver)
 {
-	struct value problem = wire_object(a->arena, (struct wire_field[]){
+	struct value problem = OBJECT(a->arena,
 	    { "id", value_string_c(INCIDENTS_LOST_TYPE) },
 	    { "type", value_string_c(INCIDENTS_LOST_TYPE) },
 	    { "severity", value_string_c("info") },
 	    { "summary", value_string_c("The cluster was restored or recovered. Earlier incidents "
 		"that regent status does not list are over") },
-	    { "command", value_string_c("regent status") },
-	    { NULL, VALUE_UNDEF } });
-	enum err e = incident_write(a, *receiver, wire_object(a->arena, (struct wire_field[]){
+	    { "command", value_string_c("regent status") });
+	enum err e = incident_write(a, *receiver, OBJECT(a->arena,
 	    { "number", value_int(0) }, { "problem", problem },
 	    { "started", value_int(a->time) }, { "ended", value_int(a->time) },
-	    { "announced", value_bool(true) }, { NULL, VALUE_UNDEF } }));
+	    { "announced", value_bool(true) }));
 
 	return e == ERR_LIMIT ? OK : e;
 }

@@ -495,7 +495,7 @@ peer_responds(void)
 	struct buf bytes = { 0 };
 
 	assert_int_equal(wire_encode_fields(WIRE_FORWARDED,
-	    (const struct wire_field[]){ { "code", value_string_c("OK") }, { NULL } },
+	    FIELDS({ "code", value_string_c("OK") }),
 	    STR(""), &bytes, &m.f->diag), OK);
 	m.sent_done(OK, (const unsigned char *)bytes.data, bytes.len, m.sent_data);
 	buf_fini(&bytes);

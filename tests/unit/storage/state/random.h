@@ -57,10 +57,9 @@ random_decide(struct fixture *f, struct rng *rng)
 
 	for (size_t i = 0; i < n; i++)
 		items[i] = random_row(f, rng);
-	return command(f, STATE_DECIDE, wire_object(f->arena,
-	    (const struct wire_field[]){ { "rows", value_array(
-	    arena_memdup(f->arena, items, n * sizeof(items[0])), n) },
-	    { NULL } }), STR(""), "", 0);
+	return command(f, STATE_DECIDE, OBJECT(f->arena,
+	    { "rows", value_array(
+	    arena_memdup(f->arena, items, n * sizeof(items[0])), n) }), STR(""), "", 0);
 }
 
 /* Uses one of six small bundles. */
