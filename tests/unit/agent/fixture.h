@@ -2,17 +2,12 @@
  * controllers on one event loop, connected by real sockets. */
 #pragma once
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
-
-#include <cmocka.h>
 
 #include "agent/breaker/internal.h"
 #include "agent/ingest/push_api.h"
 #include "agent/server/listeners.h"
+#include "unit/harness.h"
 
 enum {
 	FIXTURE_FAKES_MAX = 3,

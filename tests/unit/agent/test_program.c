@@ -152,13 +152,11 @@ hook_ran(struct fixture *fixture)
 	return count_runs(CONTAINER_OF(fixture, struct program, fixture)) > 0;
 }
 
-static void
-agent_enforces_state_and_shuts_down_gracefully(void **state)
+TEST(agent_enforces_state_and_shuts_down_gracefully)
 {
 	struct program p;
 	struct value json;
 
-	UNUSED(state);
 	begin(&p);
 	fixture_run_until(&p.fixture, is_in_sync);
 	fixture_run_until(&p.fixture, hook_ran);
@@ -191,13 +189,11 @@ is_responding(struct fixture *fixture)
 	return value_defined(http_request_json(p, GET("/health")));
 }
 
-static void
-killed_agent_restarts_without_controllers(void **state)
+TEST(killed_agent_restarts_without_controllers)
 {
 	struct program p;
 	struct value json;
 
-	UNUSED(state);
 	begin(&p);
 	fixture_run_until(&p.fixture, is_in_sync);
 	fixture_run_until(&p.fixture, hook_ran);
@@ -220,12 +216,10 @@ killed_agent_restarts_without_controllers(void **state)
 	end(&p);
 }
 
-static void
-invalid_config_exits_with_usage_error(void **state)
+TEST(invalid_config_exits_with_usage_error)
 {
 	struct program p;
 
-	UNUSED(state);
 	begin(&p);
 	assert_int_equal(kill(p.pid, SIGKILL), 0);
 	fixture_run_until(&p.fixture, has_ended);
@@ -238,13 +232,11 @@ invalid_config_exits_with_usage_error(void **state)
 }
 
 /* contrib/examples/agent.yaml must equal the output of --example. */
-static void
-example_config_matches_key_table(void **state)
+TEST(example_config_matches_key_table)
 {
 	const char *top = getenv("srcdir");
 	struct buf path = { 0 }, actual = { 0 }, expected = { 0 };
 
-	UNUSED(state);
 	buf_printf(&path, "%s/contrib/examples/agent.yaml",
 	    top == NULL ? "." : top);
 	assert_int_equal(file_read(buf_cstr(&path), 1 << 20, &actual, NULL), OK);
@@ -253,17 +245,4 @@ example_config_matches_key_table(void **state)
 	buf_fini(&path);
 	buf_fini(&actual);
 	buf_fini(&expected);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(agent_enforces_state_and_shuts_down_gracefully),
-		cmocka_unit_test(killed_agent_restarts_without_controllers),
-		cmocka_unit_test(invalid_config_exits_with_usage_error),
-		cmocka_unit_test(example_config_matches_key_table),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

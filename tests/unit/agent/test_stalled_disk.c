@@ -58,13 +58,11 @@ reports_a_wait(struct fixture *fixture)
 	    fixture->arena)).disk_wait_s >= 1;
 }
 
-static void
-scaling_continues_and_files_catch_up(void **state)
+TEST(scaling_continues_and_files_catch_up)
 {
 	static const char *command[] = { "true", NULL };
 	struct fixture fixture;
 
-	UNUSED(state);
 	fixture_start(&fixture, 0);
 	fixture_directory(&fixture);
 	fixture.config.scale_command = (struct config_list){ command, 1 };
@@ -94,13 +92,11 @@ scaling_continues_and_files_catch_up(void **state)
 	fixture_stop(&fixture);
 }
 
-static void
-policy_is_activated_before_it_is_stored(void **state)
+TEST(policy_is_activated_before_it_is_stored)
 {
 	struct fixture fixture;
 	const char *digest;
 
-	UNUSED(state);
 	fixture_start(&fixture, 1);
 	fixture_directory(&fixture);
 	digest = fixture_bundle(&fixture, "package request\nallow := true\n");
@@ -137,14 +133,12 @@ submit(struct file_writer *writer, const char *path, const char *text, int64_t u
 	file_writer_submit(writer, request);
 }
 
-static void
-writer_keeps_order_and_drops_replaced_and_late_requests(void **state)
+TEST(writer_keeps_order_and_drops_replaced_and_late_requests)
 {
 	struct file_writer *writer;
 	struct fixture fixture;
 	const char *one, *two, *late, *detached;
 
-	UNUSED(state);
 	fixture_start(&fixture, 0);
 	fixture_directory(&fixture);
 	one = in_directory(&fixture, "one");
@@ -166,12 +160,10 @@ writer_keeps_order_and_drops_replaced_and_late_requests(void **state)
 	fixture_stop(&fixture);
 }
 
-static void
-long_wait_is_a_problem(void **state)
+TEST(long_wait_is_a_problem)
 {
 	struct node_problems found = { .arena = arena_new() };
 
-	UNUSED(state);
 	node_check_all(&(struct node){ .region = STR("eu"), .agent = STR("a1"),
 	    .status.disk_wait_s = 29 }, 0, &found);
 	assert_int_equal(found.list.n, 0);
@@ -185,13 +177,6 @@ long_wait_is_a_problem(void **state)
 int
 main(void)
 {
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(scaling_continues_and_files_catch_up),
-		cmocka_unit_test(policy_is_activated_before_it_is_stored),
-		cmocka_unit_test(writer_keeps_order_and_drops_replaced_and_late_requests),
-		cmocka_unit_test(long_wait_is_a_problem),
-	};
-
 	loop_thread = pthread_self();
-	return cmocka_run_group_tests(tests, NULL, NULL);
+	return harness_run();
 }

@@ -1,21 +1,13 @@
 /* Tests the arena allocator, huge page cache and dynamic arrays. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "base/base.h"
+#include "unit/harness.h"
 
-static void
-allocations_are_aligned_and_disjoint(void **state)
+TEST(allocations_are_aligned_and_disjoint)
 {
 	struct arena *arena = arena_new();
 	unsigned char *ptrs[200];
 	size_t i, k;
 
-	UNUSED(state);
 	for (i = 0; i < ARRAY_LEN(ptrs); i++) {
 		ptrs[i] = arena_alloc(arena, i);
 		assert_non_null(ptrs[i]);
@@ -28,13 +20,11 @@ allocations_are_aligned_and_disjoint(void **state)
 	arena_free(arena);
 }
 
-static void
-large_size_hint_allocates_one_block(void **state)
+TEST(large_size_hint_allocates_one_block)
 {
 	struct arena *arena = arena_new();
 	uint64_t n_before = mem_count();
 
-	UNUSED(state);
 	arena_expect(arena, MEM_HUGE);
 	for (int i = 0; i < 1000; i++)
 		memset(arena_alloc(arena, 1000), 1, 1000);
@@ -42,101 +32,23 @@ large_size_hint_allocates_one_block(void **state)
 	arena_free(arena);
 }
 
-static void
-large_allocation_gets_dedicated_block(void **state)
+TEST(large_allocation_gets_dedicated_block)
 {
 	struct arena *arena = arena_new();
 	unsigned char *p = arena_zalloc(arena, 1 << 20);
 	unsigned char *q = arena_zalloc(arena, 16);
 
-	UNUSED(state);
 	assert_int_equal(p[(1 << 20) - 1], 0);
 	assert_int_equal(q[15], 0);
 	assert_true(arena_bytes(arena) >= (1 << 20) + 16);
 	arena_free(arena);
 }
 
-static void
-reset_frees_all_allocations(void **state)
-{
-	struct arena *arena = arena_new();
-	int round;
-
-	UNUSED(state);
-	for (round = 0; round < 50; round++) {
-		IGNORE_RESULT(arena_zalloc(arena, 100000));
-		IGNORE_RESULT(arena_zalloc(arena, 100));
-		arena_reset(arena);
-		assert_int_equal(arena_bytes(arena), 0);
-	}
-	arena_free(arena);
-}
-
-static void
-exceeding_budget_is_reported_without_failing(void **state)
-{
-	struct arena *arena = arena_new();
-
-	UNUSED(state);
-	assert_true(arena_room(arena, SIZE_MAX / 2));
-	arena_set_budget(arena, 1000);
-	assert_true(arena_room(arena, 1000));
-	assert_false(arena_room(arena, 1001));
-	assert_non_null(arena_alloc(arena, 2000));
-	assert_true(arena_over(arena));
-	assert_false(arena_room(arena, 0));
-	arena_free(arena);
-}
-
-static void
-vectors_grow_and_keep_their_items(void **state)
-{
-	struct arena *arena = arena_new();
-	VEC(int) on_heap = { 0 };
-	VEC(int) in_arena = { 0 };
-	int i;
-
-	UNUSED(state);
-	for (i = 0; i < 1000; i++) {
-		vec_push(&on_heap, i);
-		avec_push(arena, &in_arena, -i);
-	}
-	for (i = 0; i < 1000; i++) {
-		assert_int_equal(on_heap.items[i], i);
-		assert_int_equal(in_arena.items[i], -i);
-	}
-	assert_int_equal(vec_pop(&on_heap), 999);
-	assert_int_equal(vec_last(&on_heap), 998);
-	vec_fini(&on_heap);
-	arena_free(arena);
-}
-
-static void
-only_latest_allocation_extends_in_place(void **state)
-{
-	struct arena *arena = arena_new();
-	char *first = arena_strdup(arena, "first");
-	char *last = arena_strdup(arena, "last");
-
-	UNUSED(state);
-	assert_false(arena_extend(arena, first, 6, 60));
-	assert_true(arena_extend(arena, last, 5, 60));
-	memset(last, 'x', 60);
-	assert_string_equal(first, "first");
-	assert_true(arena_alloc(arena, 1) >= (void *)(last + 60));
-	assert_false(arena_extend(arena, last, 60, 61));
-	last = arena_alloc(arena, 16);
-	assert_false(arena_extend(arena, last, 16, 1 << 20)); /* no room */
-	arena_free(arena);
-}
-
 /* Repeated allocation cycles exercise the huge page cache. */
-static void
-reused_huge_blocks_are_aligned_and_disjoint(void **state)
+TEST(reused_huge_blocks_are_aligned_and_disjoint)
 {
 	void *blocks[MEM_HUGE_KEPT + 2];
 
-	UNUSED(state);
 	for (int round = 0; round < 3; round++) {
 		for (size_t i = 0; i < ARRAY_LEN(blocks); i++) {
 			blocks[i] = mem_alloc_huge();
@@ -151,33 +63,29 @@ reused_huge_blocks_are_aligned_and_disjoint(void **state)
 	}
 }
 
-static void
-hints_outlive_resets(void **state)
+TEST(only_latest_allocation_extends_in_place)
 {
 	struct arena *arena = arena_new();
-	uint8_t *json, *eval;
+	char *first = arena_strdup(arena, "first");
+	char *last = arena_strdup(arena, "last");
 
-	UNUSED(state);
-	json = arena_hints(arena, ARENA_HINTS_JSON);
-	eval = arena_hints(arena, ARENA_HINTS_EVAL);
-	assert_ptr_not_equal(json, eval);
-	for (size_t i = 0; i < ARENA_HINT_BYTES; i++)
-		assert_int_equal(json[i] | eval[i], 0);
-	memset(json, 7, ARENA_HINT_BYTES);
-	arena_reset(arena);
-	assert_ptr_equal(arena_hints(arena, ARENA_HINTS_JSON), json);
-	assert_int_equal(json[ARENA_HINT_BYTES - 1], 7);
+	assert_false(arena_extend(arena, first, 6, 60));
+	assert_true(arena_extend(arena, last, 5, 60));
+	memset(last, 'x', 60);
+	assert_string_equal(first, "first");
+	assert_true(arena_alloc(arena, 1) >= (void *)(last + 60));
+	assert_false(arena_extend(arena, last, 60, 61));
+	last = arena_alloc(arena, 16);
+	assert_false(arena_extend(arena, last, 16, 1 << 20)); /* no room */
 	arena_free(arena);
 }
 
-static void
-back_allocations_keep_front_contiguous(void **state)
+TEST(back_allocations_keep_front_contiguous)
 {
 	struct arena *arena = arena_new();
 	char *first = arena_alloc(arena, 16);
 	size_t bytes = arena_bytes_from(arena, first);
 
-	UNUSED(state);
 	memset(arena_alloc_back(arena, 40), 1, 40);
 	assert_int_equal(arena_bytes_from(arena, first), bytes);
 	assert_ptr_equal(arena_alloc(arena, 16), first + bytes);
@@ -192,21 +100,68 @@ back_allocations_keep_front_contiguous(void **state)
 	arena_free(arena);
 }
 
-int
-main(void)
+TEST(reset_frees_all_allocations)
 {
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(allocations_are_aligned_and_disjoint),
-		cmocka_unit_test(large_size_hint_allocates_one_block),
-		cmocka_unit_test(large_allocation_gets_dedicated_block),
-		cmocka_unit_test(reused_huge_blocks_are_aligned_and_disjoint),
-		cmocka_unit_test(only_latest_allocation_extends_in_place),
-		cmocka_unit_test(back_allocations_keep_front_contiguous),
-		cmocka_unit_test(reset_frees_all_allocations),
-		cmocka_unit_test(hints_outlive_resets),
-		cmocka_unit_test(exceeding_budget_is_reported_without_failing),
-		cmocka_unit_test(vectors_grow_and_keep_their_items),
-	};
+	struct arena *arena = arena_new();
+	int round;
 
-	return cmocka_run_group_tests(tests, NULL, NULL);
+	for (round = 0; round < 50; round++) {
+		IGNORE_RESULT(arena_zalloc(arena, 100000));
+		IGNORE_RESULT(arena_zalloc(arena, 100));
+		arena_reset(arena);
+		assert_int_equal(arena_bytes(arena), 0);
+	}
+	arena_free(arena);
+}
+
+TEST(hints_outlive_resets)
+{
+	struct arena *arena = arena_new();
+	uint8_t *json, *eval;
+
+	json = arena_hints(arena, ARENA_HINTS_JSON);
+	eval = arena_hints(arena, ARENA_HINTS_EVAL);
+	assert_ptr_not_equal(json, eval);
+	for (size_t i = 0; i < ARENA_HINT_BYTES; i++)
+		assert_int_equal(json[i] | eval[i], 0);
+	memset(json, 7, ARENA_HINT_BYTES);
+	arena_reset(arena);
+	assert_ptr_equal(arena_hints(arena, ARENA_HINTS_JSON), json);
+	assert_int_equal(json[ARENA_HINT_BYTES - 1], 7);
+	arena_free(arena);
+}
+
+TEST(exceeding_budget_is_reported_without_failing)
+{
+	struct arena *arena = arena_new();
+
+	assert_true(arena_room(arena, SIZE_MAX / 2));
+	arena_set_budget(arena, 1000);
+	assert_true(arena_room(arena, 1000));
+	assert_false(arena_room(arena, 1001));
+	assert_non_null(arena_alloc(arena, 2000));
+	assert_true(arena_over(arena));
+	assert_false(arena_room(arena, 0));
+	arena_free(arena);
+}
+
+TEST(vectors_grow_and_keep_their_items)
+{
+	struct arena *arena = arena_new();
+	VEC(int) on_heap = { 0 };
+	VEC(int) in_arena = { 0 };
+	int i;
+
+	for (i = 0; i < 1000; i++) {
+		vec_push(&on_heap, i);
+		avec_push(arena, &in_arena, -i);
+	}
+	for (i = 0; i < 1000; i++) {
+		assert_int_equal(on_heap.items[i], i);
+		assert_int_equal(in_arena.items[i], -i);
+	}
+	assert_int_equal(vec_pop(&on_heap), 999);
+	assert_int_equal(vec_last(&on_heap), 998);
+	vec_fini(&on_heap);
+	arena_free(arena);
 }

@@ -1,20 +1,12 @@
 /* Tests that the lanes of a fair queue take turns. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "base/fair_queue.h"
+#include "unit/harness.h"
 
-static void
-long_lane_does_not_delay_another(void **state)
+TEST(long_lane_does_not_delay_another)
 {
 	struct fair_item noisy[4] = { 0 }, quiet = { 0 };
 	struct fair_queue queue;
 
-	UNUSED(state);
 	fair_queue_init(&queue);
 	for (size_t i = 0; i < 2 * ARRAY_LEN(noisy); i++)
 		fair_queue_push(&queue, STR("noisy"), &noisy[i % ARRAY_LEN(noisy)]);
@@ -28,13 +20,11 @@ long_lane_does_not_delay_another(void **state)
 	fair_queue_fini(&queue);
 }
 
-static void
-free_slot_goes_to_the_lane_with_the_fewest_running(void **state)
+TEST(free_slot_goes_to_the_lane_with_the_fewest_running)
 {
 	struct fair_item slow[4] = { 0 }, fast[3] = { 0 };
 	struct fair_queue queue;
 
-	UNUSED(state);
 	fair_queue_init(&queue);
 	for (size_t i = 0; i < ARRAY_LEN(slow); i++)
 		fair_queue_push(&queue, STR("slow"), &slow[i]);
@@ -52,15 +42,4 @@ free_slot_goes_to_the_lane_with_the_fewest_running(void **state)
 	for (size_t i = 0; i < ARRAY_LEN(slow); i++)
 		fair_queue_remove(&queue, &slow[i]);
 	fair_queue_fini(&queue);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(long_lane_does_not_delay_another),
-		cmocka_unit_test(free_slot_goes_to_the_lane_with_the_fewest_running),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,8 +1,4 @@
 /* Tests file reads, atomic writes and change detection in a temporary directory. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -10,9 +6,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include <cmocka.h>
-
 #include "base/base.h"
+#include "unit/harness.h"
 
 static int
 make_dir(void **state)
@@ -33,6 +28,8 @@ remove_dir(void **state)
 	return e != OK;
 }
 
+TEST_FIXTURE(make_dir, remove_dir);
+
 static const char *
 path_in(void **state, const char *name)
 {
@@ -42,8 +39,7 @@ path_in(void **state, const char *name)
 	return path;
 }
 
-static void
-atomic_write_round_trips(void **state)
+TEST(atomic_write_round_trips)
 {
 	struct buf buf = { 0 };
 	struct diag diag;
@@ -59,8 +55,7 @@ atomic_write_round_trips(void **state)
 }
 
 /* Another user could plant a symbolic link in a shared directory. */
-static void
-public_write_does_not_follow_planted_symlink(void **state)
+TEST(public_write_does_not_follow_planted_symlink)
 {
 	struct diag diag = { 0 };
 	struct buf buf = { 0 };
@@ -81,8 +76,7 @@ public_write_does_not_follow_planted_symlink(void **state)
 	buf_fini(&buf);
 }
 
-static void
-plain_write_follows_symlink(void **state)
+TEST(plain_write_follows_symlink)
 {
 	struct buf buf = { 0 };
 	struct diag diag = { 0 };
@@ -100,8 +94,7 @@ plain_write_follows_symlink(void **state)
 	assert_non_null(strstr(diag.text, *state));
 }
 
-static void
-oversized_file_is_rejected(void **state)
+TEST(oversized_file_is_rejected)
 {
 	struct buf buf = { 0 };
 	struct diag diag = { 0 };
@@ -117,8 +110,7 @@ oversized_file_is_rejected(void **state)
 	buf_fini(&buf);
 }
 
-static void
-make_dirs_creates_parents(void **state)
+TEST(make_dirs_creates_parents)
 {
 	struct diag diag;
 
@@ -130,29 +122,7 @@ make_dirs_creates_parents(void **state)
 	assert_int_not_equal(access(path_in(state, "a"), F_OK), 0);
 }
 
-static void
-close_others_keeps_only_one_descriptor(void **state)
-{
-	int fds[3], status;
-	pid_t pid;
-
-	UNUSED(state);
-	for (int i = 0; i < 3; i++)
-		fds[i] = dup(STDERR_FILENO);
-	pid = fork();
-	if (pid == 0) {
-		file_close_others(fds[1]);
-		_exit(close(fds[0]) == 0 || close(fds[1]) != 0 ||
-		    close(fds[2]) == 0 || close(STDERR_FILENO) != 0);
-	}
-	assert_int_equal(waitpid(pid, &status, 0), pid);
-	assert_int_equal(status, 0);
-	for (int i = 0; i < 3; i++)
-		assert_int_equal(close(fds[i]), 0);
-}
-
-static void
-watch_reports_change_once_file_is_stable(void **state)
+TEST(watch_reports_change_once_file_is_stable)
 {
 	const char *path = path_in(state, "watched");
 	struct file_watch watch = { .last_polled = file_stamp(path, 0) };
@@ -177,19 +147,21 @@ watch_reports_change_once_file_is_stable(void **state)
 	assert_true(file_stamp(path, 1) != file_stamp(path, 2));
 }
 
-int
-main(void)
+TEST_WITH(close_others_keeps_only_one_descriptor, NULL, NULL)
 {
-#define IN_DIR(test) cmocka_unit_test_setup_teardown(test, make_dir, remove_dir)
-	const struct CMUnitTest tests[] = {
-		IN_DIR(atomic_write_round_trips),
-		IN_DIR(public_write_does_not_follow_planted_symlink),
-		IN_DIR(plain_write_follows_symlink),
-		IN_DIR(oversized_file_is_rejected),
-		IN_DIR(make_dirs_creates_parents),
-		IN_DIR(watch_reports_change_once_file_is_stable),
-		cmocka_unit_test(close_others_keeps_only_one_descriptor),
-	};
+	int fds[3], status;
+	pid_t pid;
 
-	return cmocka_run_group_tests(tests, NULL, NULL);
+	for (int i = 0; i < 3; i++)
+		fds[i] = dup(STDERR_FILENO);
+	pid = fork();
+	if (pid == 0) {
+		file_close_others(fds[1]);
+		_exit(close(fds[0]) == 0 || close(fds[1]) != 0 ||
+		    close(fds[2]) == 0 || close(STDERR_FILENO) != 0);
+	}
+	assert_int_equal(waitpid(pid, &status, 0), pid);
+	assert_int_equal(status, 0);
+	for (int i = 0; i < 3; i++)
+		assert_int_equal(close(fds[i]), 0);
 }

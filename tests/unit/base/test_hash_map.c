@@ -1,13 +1,8 @@
 /* Tests the insertion-ordered hash map against a brute-force model. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
 
-#include <cmocka.h>
-
 #include "base/base.h"
+#include "unit/harness.h"
 
 enum { KEYS = 200 };
 
@@ -20,15 +15,13 @@ make_key(unsigned i)
 	return str_from_c(names[i]);
 }
 
-static void
-random_operations_match_model(void **state)
+TEST(random_operations_match_model)
 {
 	struct map map = { 0 };
 	void *model[KEYS] = { 0 };
 	struct rng rng;
 	unsigned step, live = 0;
 
-	UNUSED(state);
 	rng_seed(&rng, 7);
 	for (step = 1; step < 20000; step++) {
 		unsigned i = (unsigned)rng_below(&rng, KEYS);
@@ -51,15 +44,13 @@ random_operations_match_model(void **state)
 	map_fini(&map);
 }
 
-static void
-iteration_follows_insertion_order(void **state)
+TEST(iteration_follows_insertion_order)
 {
 	struct map map = { 0 };
 	struct map_entry *e;
 	unsigned i;
 	size_t at = 0;
 
-	UNUSED(state);
 	for (i = 0; i < KEYS; i++)
 		IGNORE_RESULT(map_put(&map, make_key(i), names[i]));
 	IGNORE_RESULT(map_delete(&map, make_key(1)));
@@ -71,28 +62,14 @@ iteration_follows_insertion_order(void **state)
 	map_fini(&map);
 }
 
-static void
-empty_map_finds_nothing(void **state)
+TEST(empty_map_finds_nothing)
 {
 	struct map map = { 0 };
 	size_t at = 0;
 
-	UNUSED(state);
 	assert_false(map_has(&map, STR("x")));
 	assert_null(map_get(&map, STR("")));
 	assert_null(map_delete(&map, STR("x")));
 	assert_null(map_next(&map, &at));
 	map_fini(&map);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(random_operations_match_model),
-		cmocka_unit_test(iteration_follows_insertion_order),
-		cmocka_unit_test(empty_map_finds_nothing),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,9 +1,5 @@
 /* Tests logfmt and JSON log lines: field splitting, escaping and truncation. */
-#include <setjmp.h>
 #include <signal.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/resource.h>
@@ -11,13 +7,12 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include <cmocka.h>
-
 #include "base/base.h"
 #include "base/log.h"
 #include "base/log_fields.h"
 #include "base/log_output.h"
 #include "base/redact.h"
+#include "unit/harness.h"
 
 static int saved_stderr, pipe_fds[2];
 
@@ -63,10 +58,8 @@ log_through_record(size_t size, const char *fmt, ...)
 	mem_free(record);
 }
 
-static void
-fields_are_split_in_both_formats(void **state)
+TEST(fields_are_split_in_both_formats)
 {
-	UNUSED(state);
 	capture(LOG_TEXT);
 	log_warn("cannot load: path=%.*s/%d note=%s error=%s", 2, "eux", 7, "",
 	    "no file");
@@ -78,12 +71,10 @@ fields_are_split_in_both_formats(void **state)
 	    "\"msg\":\"started\",\"member\":\"3\"}\n");
 }
 
-static void
-value_cannot_forge_a_field_or_line(void **state)
+TEST(value_cannot_forge_a_field_or_line)
 {
 	static const char evil[] = "x: a=\"b\"\n\x1b\xc2\x9b\xe2\x80\xae\xff";
 
-	UNUSED(state);
 	capture(LOG_TEXT);
 	log_warn("denied: agent=%s", evil);
 	assert_string_equal(captured(), "level=warn msg=denied "
@@ -94,18 +85,15 @@ value_cannot_forge_a_field_or_line(void **state)
 	    "level=warn msg=\"denied: user=root\"\n");
 }
 
-static void
-credentials_in_urls_are_redacted(void **state)
+TEST(credentials_in_urls_are_redacted)
 {
-	UNUSED(state);
 	capture(LOG_TEXT);
 	log_warn("failed: url=%s user=%s", "http://a:p@w@h/a@b?x=1&X-Sig=ab#cd", "root@1");
 	assert_string_equal(captured(), "level=warn msg=failed "
 	    "url=\"http://*****@h/a@b?x=1&X-Sig=**#**\" user=root@1\n");
 }
 
-static void
-secret_arguments_are_redacted_but_copied(void **state)
+TEST(secret_arguments_are_redacted_but_copied)
 {
 	char words[][32] = { "regent", "--signing-key", "ab", "--set=a.token=c=d",
 		"--token-file", "path", "s.a.headers.Cookie=e" };
@@ -114,7 +102,6 @@ secret_arguments_are_redacted_but_copied(void **state)
 	struct arena *arena = arena_new();
 	char **copy = redact_arguments(arena, ARRAY_LEN(argv), argv);
 
-	UNUSED(state);
 	assert_string_equal(argv[2], "**");
 	assert_string_equal(argv[3], "--set=a.token=***");
 	assert_string_equal(argv[5], "path");
@@ -124,22 +111,18 @@ secret_arguments_are_redacted_but_copied(void **state)
 	arena_free(arena);
 }
 
-static void
-malformed_record_is_logged_as_a_message(void **state)
+TEST(malformed_record_is_logged_as_a_message)
 {
-	UNUSED(state);
 	capture(LOG_TEXT);
 	log_record(LOG_WARN, "failed: a=b c\n");
 	assert_string_equal(captured(),
 	    "level=warn msg=\"failed: a=b c\\n\"\n");
 }
 
-static void
-truncated_record_stays_well_formed(void **state)
+TEST(truncated_record_stays_well_formed)
 {
 	char value[3000] = "";
 
-	UNUSED(state);
 	memset(value, '\x01', sizeof(value) - 1);
 	for (size_t size = 16; size < 5000; size += size < 60 ? 1 : 499) {
 		const char *line;
@@ -152,14 +135,12 @@ truncated_record_stays_well_formed(void **state)
 	}
 }
 
-static void
-listed_fields_are_escaped_redacted_and_truncated(void **state)
+TEST(listed_fields_are_escaped_redacted_and_truncated)
 {
 	char value[3000];
 	struct log_field fields[] = { { "a", STR("x b=\"\n\xff") }, { "url", STR("http://p@h/") },
 		{ "empty", { NULL, 0 } } };
 
-	UNUSED(state);
 	capture(LOG_TEXT);
 	log_fields("audit", fields, ARRAY_LEN(fields));
 	assert_string_equal(captured(),
@@ -193,8 +174,7 @@ overflow_and_abort(int peer)
 	abort();
 }
 
-static void
-stalled_reader_loses_neither_errors_nor_last_lines(void **state)
+TEST(stalled_reader_loses_neither_errors_nor_last_lines)
 {
 	struct buf text = { 0 };
 	int full[2], status;
@@ -202,7 +182,6 @@ stalled_reader_loses_neither_errors_nor_last_lines(void **state)
 	ssize_t n;
 	pid_t pid;
 
-	UNUSED(state);
 	assert_true(socketpair(AF_UNIX, SOCK_STREAM, 0, full) == 0 && pipe(pipe_fds) == 0);
 	if ((pid = fork()) == 0) {
 		MUST(dup2(pipe_fds[1], STDERR_FILENO) >= 0);
@@ -224,21 +203,4 @@ stalled_reader_loses_neither_errors_nor_last_lines(void **state)
 	close(full[0]);
 	close(pipe_fds[0]);
 	buf_fini(&text);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(fields_are_split_in_both_formats),
-		cmocka_unit_test(value_cannot_forge_a_field_or_line),
-		cmocka_unit_test(credentials_in_urls_are_redacted),
-		cmocka_unit_test(secret_arguments_are_redacted_but_copied),
-		cmocka_unit_test(malformed_record_is_logged_as_a_message),
-		cmocka_unit_test(truncated_record_stays_well_formed),
-		cmocka_unit_test(listed_fields_are_escaped_redacted_and_truncated),
-		cmocka_unit_test(stalled_reader_loses_neither_errors_nor_last_lines),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

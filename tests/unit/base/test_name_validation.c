@@ -1,18 +1,10 @@
 /* Tests validation of names: character sets, lengths and error messages. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "base/base.h"
 #include "base/name_validation.h"
+#include "unit/harness.h"
 
-static void
-each_kind_has_its_character_set(void **state)
+TEST(each_kind_has_its_character_set)
 {
-	UNUSED(state);
 	assert_true(name_is_valid(NAME_ID, STR("node-1.b_C")));
 	assert_false(name_is_valid(NAME_ID, STR("node:1")));
 	assert_false(name_is_valid(NAME_ID, STR("a/b")));
@@ -21,12 +13,10 @@ each_kind_has_its_character_set(void **state)
 	assert_true(name_is_valid(NAME_TEXT, STR("zone:caf\xc3\xa9, #1")));
 }
 
-static void
-control_characters_are_rejected(void **state)
+TEST(control_characters_are_rejected)
 {
 	static const char control[] = { '\0', '\n', '\x1b', '\x7f' };
 
-	UNUSED(state);
 	for (int kind = NAME_ID; kind <= NAME_TEXT; kind++)
 		for (size_t i = 0; i < sizeof(control); i++) {
 			const char name[] = { 'a', control[i], 'b' };
@@ -38,12 +28,10 @@ control_characters_are_rejected(void **state)
 		}
 }
 
-static void
-empty_and_overlong_names_are_rejected(void **state)
+TEST(empty_and_overlong_names_are_rejected)
 {
 	char long_name[NAME_ID_BYTES + 1];
 
-	UNUSED(state);
 	memset(long_name, 'a', sizeof(long_name));
 	assert_false(name_is_valid(NAME_ID, str_from(NULL, 0)));
 	assert_true(name_is_valid(NAME_ID, str_from(long_name, NAME_ID_BYTES)));
@@ -51,12 +39,10 @@ empty_and_overlong_names_are_rejected(void **state)
 	    str_from(long_name, NAME_ID_BYTES + 1)));
 }
 
-static void
-error_names_the_violation(void **state)
+TEST(error_names_the_violation)
 {
 	struct diag diag = { 0 };
 
-	UNUSED(state);
 	assert_int_equal(name_check(NAME_ID, STR("a"), "id", &diag), OK);
 	assert_int_equal(name_check(NAME_ID, STR(""), "id", &diag), ERR_INVAL);
 	assert_string_equal(diag.text, "the id is empty");
@@ -70,17 +56,4 @@ error_names_the_violation(void **state)
 	    ERR_INVAL);
 	assert_string_equal(diag.text, "the tag contains the byte 0x00: it "
 	    "must contain no control characters");
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(each_kind_has_its_character_set),
-		cmocka_unit_test(control_characters_are_rejected),
-		cmocka_unit_test(empty_and_overlong_names_are_rejected),
-		cmocka_unit_test(error_names_the_violation),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

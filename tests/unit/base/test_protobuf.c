@@ -1,22 +1,14 @@
 /* Tests the Protocol Buffers wire format reader and writer. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "base/base.h"
 #include "base/protobuf.h"
+#include "unit/harness.h"
 
-static void
-fields_are_read_with_wire_type(void **state)
+TEST(fields_are_read_with_wire_type)
 {
 	struct proto in = proto_from(STR("\x08\x96\x01\x12\x02hi"
 	    "\x19\0\0\0\0\0\0\xf8\x3f\x25\x07\0\0\0"));
 	struct proto_field f;
 
-	UNUSED(state);
 	assert_true(proto_next(&in, &f));
 	assert_int_equal(f.tag, PROTO_NUMBER(1));
 	assert_int_equal(f.n, 150);
@@ -32,19 +24,16 @@ fields_are_read_with_wire_type(void **state)
 	assert_false(in.malformed);
 }
 
-static void
-empty_message_is_valid(void **state)
+TEST(empty_message_is_valid)
 {
 	struct proto in = proto_from(str_from(NULL, 0));
 	struct proto_field f;
 
-	UNUSED(state);
 	assert_false(proto_next(&in, &f));
 	assert_false(in.malformed);
 }
 
-static void
-truncated_or_invalid_input_is_malformed(void **state)
+TEST(truncated_or_invalid_input_is_malformed)
 {
 	static const struct str texts[] = { STR("\x08"), STR("\x08\x80"),
 		STR("\x12\x03hi"), STR("\x19\0\0\0"), STR("\x25\0"),
@@ -54,7 +43,6 @@ truncated_or_invalid_input_is_malformed(void **state)
 	struct proto_field f;
 	size_t i;
 
-	UNUSED(state);
 	for (i = 0; i < ARRAY_LEN(texts); i++) {
 		struct proto in = proto_from(texts[i]);
 
@@ -64,23 +52,19 @@ truncated_or_invalid_input_is_malformed(void **state)
 	}
 }
 
-static void
-zigzag_decodes_signed_integers(void **state)
+TEST(zigzag_decodes_signed_integers)
 {
-	UNUSED(state);
 	assert_int_equal(proto_zigzag(0), 0);
 	assert_int_equal(proto_zigzag(1), -1);
 	assert_int_equal(proto_zigzag(2), 1);
 	assert_true(proto_zigzag(UINT64_MAX) == INT64_MIN);
 }
 
-static void
-nested_messages_round_trip(void **state)
+TEST(nested_messages_round_trip)
 {
 	static const size_t sizes[] = { 0, 1, 124, 125, 126, 20000 };
 	struct proto_field f;
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(sizes); i++) {
 		char *text = mem_zalloc(sizes[i] + 1);
 		struct buf out = { 0 };
@@ -106,18 +90,4 @@ nested_messages_round_trip(void **state)
 		buf_fini(&out);
 		mem_free(text);
 	}
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(fields_are_read_with_wire_type),
-		cmocka_unit_test(empty_message_is_valid),
-		cmocka_unit_test(truncated_or_invalid_input_is_malformed),
-		cmocka_unit_test(zigzag_decodes_signed_integers),
-		cmocka_unit_test(nested_messages_round_trip),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

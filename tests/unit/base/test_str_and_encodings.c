@@ -1,23 +1,15 @@
 /* Tests strings, buffers, UTF-8, hexadecimal, SHA-256, timestamps, diagnostics
  * and random numbers. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "base/backoff.h"
 #include "base/base.h"
+#include "unit/harness.h"
 
-static void
-buffer_grows_and_transfers_ownership(void **state)
+TEST(buffer_grows_and_transfers_ownership)
 {
 	struct buf buf = { 0 };
 	char *text;
 	int i;
 
-	UNUSED(state);
 	for (i = 0; i < 100; i++)
 		buf_printf(&buf, "%d,", i);
 	buf_add_byte(&buf, '\0');
@@ -29,12 +21,10 @@ buffer_grows_and_transfers_ownership(void **state)
 	mem_free(text);
 }
 
-static void
-find_starts_at_offset(void **state)
+TEST(find_starts_at_offset)
 {
 	struct str s = STR("banana");
 
-	UNUSED(state);
 	assert_int_equal(str_find(s, STR("an"), 0), 1);
 	assert_int_equal(str_find(s, STR("an"), 2), 3);
 	assert_int_equal(str_find(s, STR("an"), 4), -1);
@@ -46,12 +36,10 @@ find_starts_at_offset(void **state)
 	assert_false(str_ends_with(STR("a"), STR("aa")));
 }
 
-static void
-u64_parsing_rejects_overflow_and_junk(void **state)
+TEST(u64_parsing_rejects_overflow_and_junk)
 {
 	uint64_t u = 7;
 
-	UNUSED(state);
 	assert_true(str_to_u64(STR("18446744073709551615"), &u));
 	assert_true(u == UINT64_MAX);
 	assert_false(str_to_u64(STR("18446744073709551616"), &u));
@@ -63,10 +51,8 @@ u64_parsing_rejects_overflow_and_junk(void **state)
 	assert_int_equal(u, 7);
 }
 
-static void
-distance_counts_edits(void **state)
+TEST(distance_counts_edits)
 {
-	UNUSED(state);
 	assert_int_equal(str_distance(STR(""), STR("abc")), 3);
 	assert_int_equal(str_distance(STR("mni"), STR("min")), 1);
 	assert_int_equal(str_distance(STR("ue"), STR("eu")), 1);
@@ -75,13 +61,11 @@ distance_counts_edits(void **state)
 	assert_int_equal(str_distance(STR("same"), STR("same")), 0);
 }
 
-static void
-every_code_point_round_trips(void **state)
+TEST(every_code_point_round_trips)
 {
 	uint32_t rune, back;
 	char bytes[UTF8_MAX];
 
-	UNUSED(state);
 	for (rune = 0; rune <= 0x10ffff; rune++) {
 		unsigned n = utf8_encode(rune, bytes);
 
@@ -93,12 +77,10 @@ every_code_point_round_trips(void **state)
 	}
 }
 
-static void
-invalid_utf8_offset_is_reported(void **state)
+TEST(invalid_utf8_offset_is_reported)
 {
 	char bytes[] = "\xc3\xbc\xff\xc0x\xe2";
 
-	UNUSED(state);
 	assert_true(utf8_valid(STR("gr\xc3\xbc\xc3\x9f")));
 	assert_int_equal(utf8_invalid_at(STR("ab\xc0\x80")), 2);
 	assert_int_equal(utf8_invalid_at(STR("\xed\xa0\x80")), 0);
@@ -109,13 +91,11 @@ invalid_utf8_offset_is_reported(void **state)
 	assert_string_equal(bytes, "\xc3\xbc??x?");
 }
 
-static void
-hexadecimal_round_trips(void **state)
+TEST(hexadecimal_round_trips)
 {
 	unsigned char in[3] = { 0x00, 0xa5, 0xff }, out[3];
 	char hex[7];
 
-	UNUSED(state);
 	hex_encode(in, 3, hex);
 	assert_string_equal(hex, "00a5ff");
 	assert_int_equal(hex_decode(STR("00A5ff"), out, 3), OK);
@@ -124,14 +104,12 @@ hexadecimal_round_trips(void **state)
 	assert_int_equal(hex_decode(STR("00a5fg"), out, 3), ERR_SYNTAX);
 }
 
-static void
-incremental_digest_equals_one_shot(void **state)
+TEST(incremental_digest_equals_one_shot)
 {
 	unsigned char whole[SHA256_SIZE], incremental[SHA256_SIZE];
 	char hex[SHA256_HEX_SIZE];
 	struct sha256 *sha = sha256_new();
 
-	UNUSED(state);
 	sha256_bytes("abc", 3, whole);
 	sha256_add(sha, "a", 1);
 	sha256_add(sha, "bc", 2);
@@ -142,15 +120,13 @@ incremental_digest_equals_one_shot(void **state)
 	    "b00361a396177a9cb410ff61f20015ad");
 }
 
-static void
-integers_are_big_endian(void **state)
+TEST(integers_are_big_endian)
 {
 	static const char bytes[] = "\x01\x02\x03\x04\x05\x06\x07\xff"
 	    "\xfe\x00\x00\x01";
 	const unsigned char *p;
 	struct buf out = { 0 };
 
-	UNUSED(state);
 	buf_add_u64(&out, UINT64_C(0x01020304050607ff));
 	buf_add_u32(&out, 0xfe000001);
 	assert_int_equal(out.len, sizeof(bytes) - 1);
@@ -161,12 +137,10 @@ integers_are_big_endian(void **state)
 	buf_fini(&out);
 }
 
-static void
-times_are_formatted_in_utc(void **state)
+TEST(times_are_formatted_in_utc)
 {
 	char out[RFC3339_MAX];
 
-	UNUSED(state);
 	clock_format_rfc3339(0, out);
 	assert_string_equal(out, "1970-01-01T00:00:00Z");
 	clock_format_rfc3339(INT64_C(1742049000500000000), out);
@@ -175,8 +149,7 @@ times_are_formatted_in_utc(void **state)
 	assert_string_equal(out, "1969-12-31T23:59:59.999999999Z");
 }
 
-static void
-duration_sums_its_components(void **state)
+TEST(duration_sums_its_components)
 {
 	static const struct {
 		const char *text;
@@ -192,7 +165,6 @@ duration_sums_its_components(void **state)
 		"1e3s", "0x10s" };
 	int64_t ns = 7;
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(good); i++) {
 		assert_true(clock_parse_duration(good[i].text, &ns));
 		assert_int_equal(ns, good[i].ns);
@@ -204,8 +176,7 @@ duration_sums_its_components(void **state)
 	}
 }
 
-static void
-rfc3339_round_trips(void **state)
+TEST(rfc3339_round_trips)
 {
 	static const struct {
 		const char *text;
@@ -226,7 +197,6 @@ rfc3339_round_trips(void **state)
 	};
 	struct rng rng;
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		int64_t ns = INT64_MIN;
 
@@ -245,13 +215,11 @@ rfc3339_round_trips(void **state)
 	}
 }
 
-static void
-diagnostic_includes_location(void **state)
+TEST(diagnostic_includes_location)
 {
 	struct diag diag = { 0 };
 	char out[200];
 
-	UNUSED(state);
 	assert_int_equal(err_at(&diag, ERR_SYNTAX, "a.rego", 3, 7, "no %s",
 	    "way"), ERR_SYNTAX);
 	diag_format(&diag, out, sizeof(out));
@@ -265,13 +233,11 @@ diagnostic_includes_location(void **state)
 	assert_int_equal(err_set(NULL, ERR_LIMIT, "x"), ERR_LIMIT);
 }
 
-static void
-the_same_seed_gives_the_same_numbers(void **state)
+TEST(the_same_seed_gives_the_same_numbers)
 {
 	struct rng a, b;
 	int i;
 
-	UNUSED(state);
 	rng_seed(&a, 1);
 	rng_seed(&b, 1);
 	for (i = 0; i < 100; i++) {
@@ -286,38 +252,12 @@ the_same_seed_gives_the_same_numbers(void **state)
 	}
 }
 
-static void
-backoff_doubles_up_to_its_limit(void **state)
+TEST(backoff_doubles_up_to_its_limit)
 {
-	UNUSED(state);
 	assert_int_equal(backoff_delay(100, 1000, 0), 100);
 	assert_int_equal(backoff_delay(100, 1000, 3), 800);
 	assert_int_equal(backoff_delay(100, 1000, 4), 1000);
 	assert_int_equal(backoff_delay(100, UINT64_MAX, 64), UINT64_MAX);
 	assert_int_equal(backoff_delay(0, 1000, 1000), 0);
 	assert_int_equal(backoff_jitter(5, 5), 5);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(buffer_grows_and_transfers_ownership),
-		cmocka_unit_test(find_starts_at_offset),
-		cmocka_unit_test(u64_parsing_rejects_overflow_and_junk),
-		cmocka_unit_test(distance_counts_edits),
-		cmocka_unit_test(every_code_point_round_trips),
-		cmocka_unit_test(invalid_utf8_offset_is_reported),
-		cmocka_unit_test(hexadecimal_round_trips),
-		cmocka_unit_test(incremental_digest_equals_one_shot),
-		cmocka_unit_test(integers_are_big_endian),
-		cmocka_unit_test(times_are_formatted_in_utc),
-		cmocka_unit_test(duration_sums_its_components),
-		cmocka_unit_test(rfc3339_round_trips),
-		cmocka_unit_test(diagnostic_includes_location),
-		cmocka_unit_test(the_same_seed_gives_the_same_numbers),
-		cmocka_unit_test(backoff_doubles_up_to_its_limit),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,23 +1,16 @@
 /* Tests the metrics registry and its OpenMetrics output. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
-
-#include <cmocka.h>
 
 #include "base/resource_limits.h"
 #include "net/http/http.h"
+#include "unit/harness.h"
 
-static void
-series_render_as_openmetrics(void **state)
+TEST(series_render_as_openmetrics)
 {
 	static const char *const states[] = { "closed", "open", NULL };
 	struct metrics *metrics = metrics_new();
 	struct buf out = { 0 };
 
-	UNUSED(state);
 	metric_set(metrics, METRIC_RAFT_TERM, NULL, NULL, 3);
 	metric_add(metrics, METRIC_TICKS, "scale", NULL, 1);
 	metric_add(metrics, METRIC_TICKS, "scale", NULL, 1);
@@ -48,13 +41,11 @@ series_render_as_openmetrics(void **state)
 	metrics_free(metrics);
 }
 
-static void
-remove_by_label_drops_all_its_series(void **state)
+TEST(remove_by_label_drops_all_its_series)
 {
 	struct metrics *metrics = metrics_new();
 	struct buf out = { 0 };
 
-	UNUSED(state);
 	metric_add(metrics, METRIC_CHECKS, "pay", "allow", 1);
 	metric_add(metrics, METRIC_CHECKS, "pay", "deny", 1);
 	metric_add(metrics, METRIC_CHECKS, "cart", "allow", 7);
@@ -69,14 +60,12 @@ remove_by_label_drops_all_its_series(void **state)
 	metrics_free(metrics);
 }
 
-static void
-series_have_a_limit(void **state)
+TEST(series_have_a_limit)
 {
 	struct metrics *metrics = metrics_new();
 	char name[16];
 	int i;
 
-	UNUSED(state);
 	for (i = 0; i < LIMIT_METRIC_SERIES + 10; i++) {
 		IGNORE_RESULT(snprintf(name, sizeof(name), "t%d", i));
 		metric_set(metrics, METRIC_DESIRED, name, NULL, 1);
@@ -88,14 +77,12 @@ series_have_a_limit(void **state)
 	metrics_free(metrics);
 }
 
-static void
-remove_and_clear_drop_series(void **state)
+TEST(remove_and_clear_drop_series)
 {
 	static const char *const states[] = { "closed", "open", NULL };
 	struct metrics *metrics = metrics_new();
 	struct buf out = { 0 };
 
-	UNUSED(state);
 	metric_set(metrics, METRIC_DESIRED, "a", NULL, 1);
 	metric_set(metrics, METRIC_DESIRED, "b", NULL, 2);
 	metric_set(metrics, METRIC_LIMITED, "a", "rates", 1);
@@ -115,13 +102,11 @@ remove_and_clear_drop_series(void **state)
 	metrics_free(metrics);
 }
 
-static void
-too_many_series_are_dropped_and_counted(void **state)
+TEST(too_many_series_are_dropped_and_counted)
 {
 	struct metrics *metrics = metrics_new();
 	char name[24];
 
-	UNUSED(state);
 	for (int i = 0; i < LIMIT_METRIC_SERIES + 5; i++) {
 		IGNORE_RESULT(snprintf(name, sizeof(name), "t%d", i));
 		metric_set(metrics, METRIC_DESIRED, name, NULL, 1);
@@ -139,13 +124,11 @@ assert_has(struct buf *out, const char *lines)
 	assert_non_null(strstr(buf_cstr(out), lines));
 }
 
-static void
-durations_fill_cumulative_buckets(void **state)
+TEST(durations_fill_cumulative_buckets)
 {
 	struct metrics *metrics = metrics_new();
 	struct buf out = { 0 };
 
-	UNUSED(state);
 	metric_time(metrics, METRIC_TICK_TIME, "targets", NULL,
 	    250 * NS_PER_US);
 	metric_time(metrics, METRIC_TICK_TIME, "targets", NULL,
@@ -171,20 +154,4 @@ durations_fill_cumulative_buckets(void **state)
 	assert_has(&out, "\nregent_http_request_seconds_count 1\n");
 	buf_fini(&out);
 	metrics_free(metrics);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(series_render_as_openmetrics),
-		cmocka_unit_test(remove_by_label_drops_all_its_series),
-		cmocka_unit_test(series_have_a_limit),
-		cmocka_unit_test(
-		    remove_and_clear_drop_series),
-		cmocka_unit_test(too_many_series_are_dropped_and_counted),
-		cmocka_unit_test(durations_fill_cumulative_buckets),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

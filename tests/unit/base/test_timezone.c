@@ -1,11 +1,6 @@
 /* Tests calendar arithmetic, time zone transitions and POSIX TZ rules. */
-#include <stdarg.h>
-#include <stddef.h>
-#include <setjmp.h>
-#include <stdint.h>
-#include <cmocka.h>
-
 #include "base/base.h"
+#include "unit/harness.h"
 
 static struct tz *
 load(const char *name)
@@ -25,13 +20,11 @@ at(int64_t year, unsigned month, int64_t day)
 	return days_from_date(year, month, day) * 86400;
 }
 
-static void
-dates_round_trip_over_800_years(void **state)
+TEST(dates_round_trip_over_800_years)
 {
 	int64_t first = days_from_date(1600, 1, 1), last, day;
 	struct tz_date date, before = { 1599, 12, 31 };
 
-	UNUSED(state);
 	last = days_from_date(2400, 1, 1);
 	assert_int_equal(last - first, 2 * 146097);
 	for (day = first; day < last; day++) {
@@ -44,12 +37,10 @@ dates_round_trip_over_800_years(void **state)
 	assert_true(is_leap_year(2000) && !is_leap_year(1900));
 }
 
-static void
-historical_transitions_apply(void **state)
+TEST(historical_transitions_apply)
 {
 	struct tz *tz = load("America/New_York");
 
-	UNUSED(state);
 	assert_int_equal(tz_at(tz, at(2009, 11, 10)).seconds, -5 * 3600);
 	assert_int_equal(tz_at(tz, at(2009, 7, 10)).seconds, -4 * 3600);
 	assert_string_equal(tz_at(tz, at(2009, 7, 10)).abbrev, "EDT");
@@ -61,13 +52,11 @@ historical_transitions_apply(void **state)
 	tz_free(tz);
 }
 
-static void
-posix_rule_applies_to_future_dates(void **state)
+TEST(posix_rule_applies_to_future_dates)
 {
 	struct tz *berlin = load("Europe/Berlin");
 	struct tz *sydney = load("Australia/Sydney");
 
-	UNUSED(state);
 	assert_string_equal(tz_at(berlin, at(2200, 7, 1)).abbrev, "CEST");
 	assert_string_equal(tz_at(berlin, at(2200, 1, 1)).abbrev, "CET");
 	/* The last Sunday of March 2100 is the 28th, at 01:00 UTC. */
@@ -82,8 +71,7 @@ posix_rule_applies_to_future_dates(void **state)
 	tz_free(sydney);
 }
 
-static void
-path_traversal_is_rejected(void **state)
+TEST(path_traversal_is_rejected)
 {
 	static const char *const bad[] = { "../passwd", "/etc/localtime",
 		"a/../../b", "\\x" };
@@ -91,7 +79,6 @@ path_traversal_is_rejected(void **state)
 	struct tz *tz;
 	size_t i;
 
-	UNUSED(state);
 	for (i = 0; i < ARRAY_LEN(bad); i++)
 		assert_int_equal(tz_load(str_from_c(bad[i]), &tz, &diag),
 		    ERR_INVAL);
@@ -101,14 +88,12 @@ path_traversal_is_rejected(void **state)
 	assert_int_equal(tz_load(STR("Europe"), &tz, &diag), ERR_NOTFOUND);
 }
 
-static void
-zone_cache_is_bounded(void **state)
+TEST(zone_cache_is_bounded)
 {
 	const struct tz *berlin = tz_get_cached(STR("Europe/Berlin"));
 	char name[TZ_NAME_MAX] = "Europe";
 	size_t cached = 1;
 
-	UNUSED(state);
 	assert_non_null(berlin);
 	assert_int_equal(tz_at(berlin, at(2024, 7, 1)).seconds, 7200);
 	assert_null(tz_get_cached(STR("Europe/Atlantis")));
@@ -121,15 +106,13 @@ zone_cache_is_bounded(void **state)
 }
 
 /* Truncated and corrupted files must parse or fail without crashing. */
-static void
-corrupt_files_are_rejected(void **state)
+TEST(corrupt_files_are_rejected)
 {
 	struct buf bytes = { 0 };
 	struct diag diag = { 0 };
 	struct tz *tz;
 	size_t i;
 
-	UNUSED(state);
 	assert_int_equal(file_read("/usr/share/zoneinfo/Europe/Berlin",
 	    TZ_FILE_MAX, &bytes, &diag), OK);
 	for (i = 0; i < bytes.len; i++)
@@ -145,19 +128,4 @@ corrupt_files_are_rejected(void **state)
 		bytes.data[i] = (char)~bytes.data[i];
 	}
 	buf_fini(&bytes);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(dates_round_trip_over_800_years),
-		cmocka_unit_test(historical_transitions_apply),
-		cmocka_unit_test(posix_rule_applies_to_future_dates),
-		cmocka_unit_test(path_traversal_is_rejected),
-		cmocka_unit_test(zone_cache_is_bounded),
-		cmocka_unit_test(corrupt_files_are_rejected),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -550,10 +550,3 @@ member_close(void **state)
 	fixture_free(m.f);
 	return 0;
 }
-
-#define WITH_MEMBER(test) \
-	cmocka_unit_test_setup_teardown(test, member_open, member_close)
-
-#define WITH_COMMANDS(test) \
-	cmocka_unit_test_setup_teardown(test, member_open_with_commands, \
-	    member_close)

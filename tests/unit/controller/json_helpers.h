@@ -1,15 +1,10 @@
 /* The cmocka includes and a JSON helper, for controller tests that need no state. */
 #pragma once
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
 
-#include <cmocka.h>
-
 #include "value/value.h"
+#include "unit/harness.h"
 
 enum { ELECTION_MS = 1000 };
 

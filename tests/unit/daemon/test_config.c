@@ -1,16 +1,11 @@
 /* Tests the configuration loader: defaults, the file, flags and error messages. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
 
-#include <cmocka.h>
-
 #include "daemon/daemon.h"
 #include "daemon/config_help.h"
+#include "unit/harness.h"
 
 struct config {
 	const char *name;
@@ -56,15 +51,13 @@ load(struct arena *arena, struct config *config, const char **word,
 #define LOAD(...) \
 	load(arena, &config, &word, &diag, (const char *[]){ __VA_ARGS__, NULL })
 
-static void
-flags_override_defaults(void **state)
+TEST(flags_override_defaults)
 {
 	struct arena *arena = arena_new();
 	struct config config;
 	struct diag diag = { 0 };
 	const char *word;
 
-	UNUSED(state);
 	assert_int_equal(load(arena, &config, &word, &diag,
 	    (const char *[]){ NULL }), CONFIG_OK);
 	assert_string_equal(config.name, "nobody");
@@ -89,8 +82,7 @@ flags_override_defaults(void **state)
 	arena_free(arena);
 }
 
-static void
-flags_override_the_file(void **state)
+TEST(flags_override_the_file)
 {
 	static const char text[] = "name: filed # who\npeers: [x, y, z]\n"
 	    "insecure: true\ntimeout: 20ms\nscale-command: [prog, arg]\n";
@@ -100,7 +92,6 @@ flags_override_the_file(void **state)
 	const char *word;
 	char path[64];
 
-	UNUSED(state);
 	IGNORE_RESULT(snprintf(path, sizeof(path), "/tmp/regent-config-%d",
 	    (int)getpid()));
 	assert_int_equal(file_write_atomic(path, text, strlen(text), &diag),
@@ -115,8 +106,7 @@ flags_override_the_file(void **state)
 	arena_free(arena);
 }
 
-static void
-invalid_input_names_the_key(void **state)
+TEST(invalid_input_names_the_key)
 {
 	static const struct {
 		const char *flag, *value, *expected;
@@ -144,7 +134,6 @@ invalid_input_names_the_key(void **state)
 	struct arena *arena = arena_new();
 	size_t i;
 
-	UNUSED(state);
 	for (i = 0; i < ARRAY_LEN(cases); i++) {
 		struct config config;
 		struct diag diag = { 0 };
@@ -158,13 +147,11 @@ invalid_input_names_the_key(void **state)
 	arena_free(arena);
 }
 
-static void
-example_and_manual_come_from_the_table(void **state)
+TEST(example_and_manual_come_from_the_table)
 {
 	struct arena *arena = arena_new();
 	struct buf out = { 0 };
 
-	UNUSED(state);
 	config_example(&program, &out);
 	assert_non_null(strstr(buf_cstr(&out),
 	    "# How long to wait.\n#timeout: 100ms\n"));
@@ -175,17 +162,4 @@ example_and_manual_come_from_the_table(void **state)
 	    ".TP\n.B timeout\nHow long to wait. Default: 100ms.\n"));
 	buf_fini(&out);
 	arena_free(arena);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(flags_override_defaults),
-		cmocka_unit_test(flags_override_the_file),
-		cmocka_unit_test(invalid_input_names_the_key),
-		cmocka_unit_test(example_and_manual_come_from_the_table),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

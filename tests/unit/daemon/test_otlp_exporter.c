@@ -1,14 +1,8 @@
 /* Tests the OTLP encoding of metrics and the exporter's configuration checks. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "base/protobuf.h"
 #include "daemon/otlp_exporter.h"
 #include "net/http/http.h"
+#include "unit/harness.h"
 
 static const struct otlp_resource resource = { "regentd", "c/1" };
 
@@ -51,8 +45,7 @@ flatten(struct str message, const char *path, struct arena *arena,
 	assert_false(in.malformed);
 }
 
-static void
-each_series_is_a_point(void **state)
+TEST(each_series_is_a_point)
 {
 	static const char expected[] =
 	    ".1.2.2.1=regent_start_time_seconds\n"
@@ -79,7 +72,6 @@ each_series_is_a_point(void **state)
 	struct buf out = { 0 }, text = { 0 };
 	const char *found;
 
-	UNUSED(state);
 	metric_add(metrics, METRIC_TICKS, "a\"\\\n,b", NULL, 3);
 	metric_add(metrics, METRIC_TICKS, "", NULL, 1);
 	metric_set(metrics, METRIC_START_TIME, NULL, NULL, 1.5);
@@ -97,15 +89,13 @@ each_series_is_a_point(void **state)
 	metrics_free(metrics);
 }
 
-static void
-series_beyond_the_limit_go_in_the_next_request(void **state)
+TEST(series_beyond_the_limit_go_in_the_next_request)
 {
 	struct metrics *metrics = metrics_new();
 	struct metric_iter at = { 0 };
 	struct buf out = { 0 };
 	char name[16];
 
-	UNUSED(state);
 	for (int i = 0; i <= OTLP_EXPORT_POINTS_MAX; i++) {
 		IGNORE_RESULT(snprintf(name, sizeof(name), "%d", i));
 		metric_add(metrics, METRIC_TICKS, name, NULL, 1);
@@ -118,8 +108,7 @@ series_beyond_the_limit_go_in_the_next_request(void **state)
 	metrics_free(metrics);
 }
 
-static void
-invalid_configuration_is_rejected(void **state)
+TEST(invalid_configuration_is_rejected)
 {
 	const struct otlp_exporter_config ftp = { .url = "ftp://x" },
 		nowhere = { .url = "http://x", .headers = "/nowhere" },
@@ -128,7 +117,6 @@ invalid_configuration_is_rejected(void **state)
 	struct otlp_exporter *export;
 	struct diag diag = { 0 };
 
-	UNUSED(state);
 	assert_int_equal(otlp_exporter_new(NULL, &ftp, &resource, metrics,
 			     &export, &diag),
 	    ERR_INVAL);
@@ -140,16 +128,4 @@ invalid_configuration_is_rejected(void **state)
 	    OK);
 	assert_null(export);
 	metrics_free(metrics);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(each_series_is_a_point),
-		cmocka_unit_test(series_beyond_the_limit_go_in_the_next_request),
-		cmocka_unit_test(invalid_configuration_is_rejected),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

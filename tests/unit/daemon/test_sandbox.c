@@ -2,19 +2,16 @@
 #include <fcntl.h>
 #include <pthread.h>
 #include <sched.h>
-#include <setjmp.h>
 #include <signal.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/socket.h>
 #include <sys/uio.h>
 #include <unistd.h>
 
-#include <cmocka.h>
-
 #include "daemon/confinement.h"
 #include "daemon/sandbox.h"
+#include "unit/harness.h"
 
 #define NAME "test-sandbox"
 
@@ -68,17 +65,13 @@ expect_reachable(bool exec, const char *expected)
 	buf_fini(&output);
 }
 
-static void
-executed_child_reaches_nothing(void **state)
+TEST(executed_child_reaches_nothing)
 {
-	UNUSED(state);
 	expect_reachable(true, "");
 }
 
-static void
-forked_child_can_only_read(void **state)
+TEST(forked_child_can_only_read)
 {
-	UNUSED(state);
 	expect_reachable(false, "memory environment read ");
 }
 
@@ -111,12 +104,10 @@ spin(void *data, struct buf *out)
 		sched_yield();
 }
 
-static void
-waiting_for_a_lock_is_a_deadlock(void **state)
+TEST(waiting_for_a_lock_is_a_deadlock)
 {
 	pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER;
 
-	UNUSED(state);
 	require_confinement();
 	assert_int_equal(run_forked(lock_mutex, &mutex), SANDBOX_DONE);
 	pthread_mutex_lock(&mutex);
@@ -133,14 +124,12 @@ stop(void *data, struct buf *out)
 	raise(SIGSTOP);
 }
 
-static void
-stopped_child_is_killed_at_the_deadline(void **state)
+TEST(stopped_child_is_killed_at_the_deadline)
 {
 	const struct sandbox_limits brief = { .wall_ms = 300, .cpu_s = 60 };
 	struct buf output = { 0 };
 	struct sandbox sandbox;
 
-	UNUSED(state);
 	assert_int_equal(sandbox_fork(&sandbox, stop, NULL, &brief, NULL), OK);
 	assert_int_equal(sandbox_wait(&sandbox, &output), SANDBOX_TIMED_OUT);
 	buf_fini(&output);
@@ -149,15 +138,8 @@ stopped_child_is_killed_at_the_deadline(void **state)
 int
 main(void)
 {
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(executed_child_reaches_nothing),
-		cmocka_unit_test(forked_child_can_only_read),
-		cmocka_unit_test(waiting_for_a_lock_is_a_deadlock),
-		cmocka_unit_test(stopped_child_is_killed_at_the_deadline),
-	};
-
 	sandbox_serve(NAME, attack);
 	key = 1;
 	setenv("TEST_SECRET", "1", 1);
-	return cmocka_run_group_tests(tests, NULL, NULL);
+	return harness_run();
 }

@@ -1,11 +1,9 @@
 /* Tests that batch mode gives the results of single runs with less work. */
 #include <regent/rego.h>
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "unit/harness.h"
 
 /* Rules that read the input directly, indirectly or not at all. */
 static const char policy_text[] =
@@ -113,15 +111,13 @@ run_input(struct regent_eval *eval, const struct regent_query *query, int i,
 				      regent_eval_result(eval), NULL));
 }
 
-static void
-batch_results_equal_single_runs(void **state)
+TEST(batch_results_equal_single_runs)
 {
 	int one_calls = 0, batch_calls = 0;
 	struct regent_query *one = prepare(policy_text, "data.p", &one_calls);
 	struct regent_query *many = prepare(policy_text, "data.p", &batch_calls);
 	struct regent_eval *batch = regent_eval_new();
 
-	(void)state;
 	regent_eval_set_batch(batch, true);
 	for (int i = 0; i < INPUTS; i++) {
 		struct regent_eval *single = regent_eval_new();
@@ -158,8 +154,7 @@ run(struct regent_eval *eval, const struct regent_query *query, int want)
 	return regent_eval_fuel(eval);
 }
 
-static void
-input_independent_rule_is_evaluated_once(void **state)
+TEST(input_independent_rule_is_evaluated_once)
 {
 	int calls = 0;
 	struct regent_query *query = prepare(squares, "data.p.y", &calls);
@@ -167,7 +162,6 @@ input_independent_rule_is_evaluated_once(void **state)
 	struct regent_eval *eval = regent_eval_new();
 	uint64_t all = run(eval, query, 11);
 
-	(void)state;
 	assert_true(all > 20000);
 	assert_int_equal(run(eval, query, 11), all);
 	regent_eval_set_batch(eval, true);
@@ -186,8 +180,7 @@ input_independent_rule_is_evaluated_once(void **state)
 	regent_query_free(other);
 }
 
-static void
-new_data_invalidates_the_cache(void **state)
+TEST(new_data_invalidates_the_cache)
 {
 	int calls = 0;
 	struct regent_query *query =
@@ -199,7 +192,6 @@ new_data_invalidates_the_cache(void **state)
 	struct regent_eval *eval = regent_eval_new();
 	struct regent_value before;
 
-	(void)state;
 	regent_eval_set_batch(eval, true);
 	regent_eval_set_input(eval, read_json(memory, "{\"x\": 0}"));
 	assert_int_equal(regent_eval_run(eval, query), REGENT_OK);
@@ -221,8 +213,7 @@ new_data_invalidates_the_cache(void **state)
 	regent_query_free(query);
 }
 
-static void
-data_is_indexed_once(void **state)
+TEST(data_is_indexed_once)
 {
 	enum { NUMBERS = 5000, RUNS = 5 };
 	static const char text[] =
@@ -239,7 +230,6 @@ data_is_indexed_once(void **state)
 	struct regent_value key = read_json(memory, "\"numbers\""), list;
 	struct regent_eval *eval = regent_eval_new();
 
-	(void)state;
 	for (int i = 0; i < NUMBERS; i++)
 		numbers[i] = regent_value_int(i);
 	assert_int_equal(regent_value_array(memory, numbers, NUMBERS, &list),
@@ -271,8 +261,7 @@ data_is_indexed_once(void **state)
 
 /* A new query may reuse the address of a freed one, so the cache must not be
  * keyed on it. */
-static void
-queries_can_be_freed_during_a_batch(void **state)
+TEST(queries_can_be_freed_during_a_batch)
 {
 	static const char *const queries[][2] = {
 		{ "some r in data.rows; r.a = input.x; n := r.a", "5" },
@@ -284,7 +273,6 @@ queries_can_be_freed_during_a_batch(void **state)
 	struct regent_policy *policy;
 	char rows[2000] = "{\"rows\": [{}";
 
-	(void)state;
 	for (int i = 0; i < 40; i++)
 		snprintf(rows + strlen(rows), sizeof(rows) - strlen(rows),
 		    ", {\"a\": %d, \"b\": %d}", i, i + 1);
@@ -316,31 +304,6 @@ queries_can_be_freed_during_a_batch(void **state)
 }
 
 static void
-limits_are_per_run_and_cancel_is_sticky(void **state)
-{
-	int calls = 0;
-	struct regent_query *query = prepare(squares, "data.p.y", &calls);
-	struct regent_limits limits = { .size = sizeof(limits), .fuel = 5000 };
-	struct regent_eval *eval = regent_eval_new();
-
-	(void)state;
-	regent_eval_set_batch(eval, true);
-	assert_int_equal(regent_eval_set_input_json(eval, "{\"x\": 3}", 8),
-	    REGENT_OK);
-	assert_int_equal(regent_eval_set_limits(eval, &limits), REGENT_OK);
-	assert_int_equal(regent_eval_run(eval, query), REGENT_LIMIT);
-	assert_int_equal(regent_eval_run(eval, query), REGENT_LIMIT);
-	limits.fuel = 0;
-	assert_int_equal(regent_eval_set_limits(eval, &limits), REGENT_OK);
-	run(eval, query, 11);
-	regent_eval_cancel(eval);
-	assert_int_equal(regent_eval_run(eval, query), REGENT_CANCELLED);
-	assert_int_equal(regent_eval_run(eval, query), REGENT_CANCELLED);
-	regent_eval_free(eval);
-	regent_query_free(query);
-}
-
-static void
 expect_int(struct regent_eval *eval, const struct regent_query *query,
     int64_t expected)
 {
@@ -352,15 +315,13 @@ expect_int(struct regent_eval *eval, const struct regent_query *query,
 }
 
 /* After several inputs, only the parts that the first query reads are decoded. */
-static void
-another_query_sees_all_of_the_input(void **state)
+TEST(another_query_sees_all_of_the_input)
 {
 	static const char json[] = "{\"a\": 1, \"\\u0062\": [2, 3]}";
 	static const char packed[] = "\x82\xa1\x61\x01\xa1\x62\x92\x02\x03";
 	struct regent_eval *eval = regent_eval_new();
 	struct regent_query *b = prepare("package p", "input.b[1]", NULL);
 
-	(void)state;
 	for (int turn = 0; turn < 4; turn++) {
 		struct regent_query *a = prepare("package p", "input.a", NULL);
 
@@ -395,18 +356,25 @@ another_query_sees_all_of_the_input(void **state)
 	regent_eval_free(eval);
 }
 
-int
-main(void)
+TEST(limits_are_per_run_and_cancel_is_sticky)
 {
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(batch_results_equal_single_runs),
-		cmocka_unit_test(input_independent_rule_is_evaluated_once),
-		cmocka_unit_test(new_data_invalidates_the_cache),
-		cmocka_unit_test(data_is_indexed_once),
-		cmocka_unit_test(queries_can_be_freed_during_a_batch),
-		cmocka_unit_test(another_query_sees_all_of_the_input),
-		cmocka_unit_test(limits_are_per_run_and_cancel_is_sticky),
-	};
+	int calls = 0;
+	struct regent_query *query = prepare(squares, "data.p.y", &calls);
+	struct regent_limits limits = { .size = sizeof(limits), .fuel = 5000 };
+	struct regent_eval *eval = regent_eval_new();
 
-	return cmocka_run_group_tests(tests, NULL, NULL);
+	regent_eval_set_batch(eval, true);
+	assert_int_equal(regent_eval_set_input_json(eval, "{\"x\": 3}", 8),
+	    REGENT_OK);
+	assert_int_equal(regent_eval_set_limits(eval, &limits), REGENT_OK);
+	assert_int_equal(regent_eval_run(eval, query), REGENT_LIMIT);
+	assert_int_equal(regent_eval_run(eval, query), REGENT_LIMIT);
+	limits.fuel = 0;
+	assert_int_equal(regent_eval_set_limits(eval, &limits), REGENT_OK);
+	run(eval, query, 11);
+	regent_eval_cancel(eval);
+	assert_int_equal(regent_eval_run(eval, query), REGENT_CANCELLED);
+	assert_int_equal(regent_eval_run(eval, query), REGENT_CANCELLED);
+	regent_eval_free(eval);
+	regent_query_free(query);
 }

@@ -2,13 +2,11 @@
 #include <math.h>
 #include <pthread.h>
 #include <regent/rego.h>
-#include <setjmp.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "unit/harness.h"
 
 static struct regent_policy *
 compile_with(const char *text, const struct regent_policy_options *options)
@@ -59,8 +57,7 @@ assert_json(struct regent_value value, const char *want)
 
 /* -- Policies -- */
 
-static void
-one_eval_handles_many_inputs(void **state)
+TEST(one_eval_handles_many_inputs)
 {
 	static const char *const inputs[][2] = {
 		{ "{\"x\": 1}", "{\"y\":2}" },
@@ -71,7 +68,6 @@ one_eval_handles_many_inputs(void **state)
 	    "data.p");
 	struct regent_eval *eval = regent_eval_new();
 
-	(void)state;
 	for (size_t i = 0; i < 3; i++) {
 		assert_int_equal(regent_eval_set_input_json(eval,
 		    inputs[i][0], strlen(inputs[i][0])), REGENT_OK);
@@ -84,14 +80,12 @@ one_eval_handles_many_inputs(void **state)
 	regent_query_free(query);
 }
 
-static void
-results_have_values_and_bindings(void **state)
+TEST(results_have_values_and_bindings)
 {
 	struct regent_query *query = prepare("package p\nxs := [1, 2]",
 	    "x := data.p.xs[_]; x > 0");
 	struct regent_eval *eval = regent_eval_new();
 
-	(void)state;
 	assert_int_equal(regent_eval_run(eval, query), REGENT_OK);
 	assert_int_equal(regent_eval_count(eval), 2);
 	assert_json(regent_eval_bindings(eval, 1), "{\"x\":2}");
@@ -103,8 +97,7 @@ results_have_values_and_bindings(void **state)
 	regent_query_free(query);
 }
 
-static void
-errors_have_location_code_and_hint(void **state)
+TEST(errors_have_location_code_and_hint)
 {
 	static const char text[] = "package p\n\nallow {\n\tinput.x\n}\n";
 	const struct regent_module module = { "old.rego", text,
@@ -113,7 +106,6 @@ errors_have_location_code_and_hint(void **state)
 	struct regent_policy *policy = NULL;
 	struct regent_errors *errors;
 
-	(void)state;
 	assert_int_equal(regent_policy_new(&module, 1, NULL, &policy, &errors),
 	    REGENT_SYNTAX);
 	assert_null(policy);
@@ -133,14 +125,12 @@ errors_have_location_code_and_hint(void **state)
 	    REGENT_SYNTAX);
 }
 
-static void
-invalid_query_returns_errors(void **state)
+TEST(invalid_query_returns_errors)
 {
 	struct regent_policy *policy = compile_with("package p", NULL);
 	struct regent_query *query = NULL;
 	struct regent_errors *errors;
 
-	(void)state;
 	assert_int_equal(regent_query_new(policy, "x > 1", &query, &errors),
 	    REGENT_SYNTAX);
 	assert_null(query);
@@ -165,12 +155,10 @@ assert_refused(const struct regent_policy_options *options, const char *expected
 	regent_errors_free(errors);
 }
 
-static void
-options_that_cannot_be_used_are_refused(void **state)
+TEST(options_that_cannot_be_used_are_refused)
 {
 	struct regent_policy_options options = { 0 };
 
-	(void)state;
 	assert_refused(&options, "size");
 	options.size = sizeof(options);
 	options.data = regent_value_int(1);
@@ -188,8 +176,7 @@ return_undefined(void *ctx, struct regent_builtin_call *call,
 	return REGENT_OK;
 }
 
-static void
-a_type_that_does_not_fit_a_builtin_is_refused(void **state)
+TEST(a_type_that_does_not_fit_a_builtin_is_refused)
 {
 	static const char *const types[] = { "string -> string", "", "(string",
 		"(string)", "(string, string) number", "(strin) number",
@@ -201,7 +188,6 @@ a_type_that_does_not_fit_a_builtin_is_refused(void **state)
 		.builtins = &builtin, .n_builtins = 1 };
 	char deep[2000] = "(";
 
-	(void)state;
 	for (size_t i = 0; i < sizeof(types) / sizeof(*types); i++) {
 		builtin.type = types[i];
 		assert_refused(&options, "acme.f");
@@ -212,8 +198,7 @@ a_type_that_does_not_fit_a_builtin_is_refused(void **state)
 	assert_refused(&options, "acme.f");
 }
 
-static void
-data_belongs_to_the_policy_and_can_be_replaced(void **state)
+TEST(data_belongs_to_the_policy_and_can_be_replaced)
 {
 	struct regent_memory *memory = regent_memory_new();
 	struct regent_policy_options options = { .size = sizeof(options) };
@@ -221,7 +206,6 @@ data_belongs_to_the_policy_and_can_be_replaced(void **state)
 	struct regent_query *query;
 	struct regent_value other;
 
-	(void)state;
 	assert_int_equal(regent_value_from_json(memory, "{\"n\": 1}", 8,
 	    &options.data, NULL), REGENT_OK);
 	query = prepare_with("package p\nx := data.n", "data.p.x", &options);
@@ -240,8 +224,7 @@ data_belongs_to_the_policy_and_can_be_replaced(void **state)
 	regent_memory_free(memory);
 }
 
-static void
-a_rule_and_data_of_one_path_do_not_compile(void **state)
+TEST(a_rule_and_data_of_one_path_do_not_compile)
 {
 	const struct regent_module module = { "p.rego", "package p\nx := 1",
 		16 };
@@ -250,7 +233,6 @@ a_rule_and_data_of_one_path_do_not_compile(void **state)
 	struct regent_errors *errors;
 	struct regent_policy *policy;
 
-	(void)state;
 	assert_int_equal(regent_value_from_json(memory, "{\"p\":{\"x\":1}}",
 	    13, &options.data, NULL), REGENT_OK);
 	assert_int_equal(regent_policy_new(&module, 1, &options, &policy,
@@ -261,13 +243,11 @@ a_rule_and_data_of_one_path_do_not_compile(void **state)
 	regent_memory_free(memory);
 }
 
-static void
-missing_bundle_error_names_the_file(void **state)
+TEST(missing_bundle_error_names_the_file)
 {
 	struct regent_policy *policy;
 	struct regent_errors *errors;
 
-	(void)state;
 	assert_int_equal(regent_policy_open("/nowhere/b.tar.gz", NULL, &policy,
 	    &errors), REGENT_IO);
 	assert_non_null(strstr(regent_errors_text(errors),
@@ -292,14 +272,12 @@ write_to(const char *folder, const char *name, const char *text)
 	assert_int_equal(fclose(file), 0);
 }
 
-static void
-a_policy_outside_of_its_bundle_s_roots_is_refused(void **state)
+TEST(a_policy_outside_of_its_bundle_s_roots_is_refused)
 {
 	char folder[] = "/tmp/regent-roots-XXXXXX", command[64];
 	struct regent_policy *policy;
 	struct regent_errors *errors;
 
-	(void)state;
 	assert_non_null(mkdtemp(folder));
 	write_to(folder, ".manifest", "{\"roots\": [\"a/b-c\"]}");
 	write_to(folder, "x.rego", "package a[\"b-c\"]\n\np := 1\n");
@@ -317,8 +295,7 @@ a_policy_outside_of_its_bundle_s_roots_is_refused(void **state)
 	assert_int_equal(system(command), 0);
 }
 
-static void
-rego_v0_is_an_option(void **state)
+TEST(rego_v0_is_an_option)
 {
 	const struct regent_policy_options options = {
 		.size = sizeof(options), .v0 = true };
@@ -326,15 +303,13 @@ rego_v0_is_an_option(void **state)
 	    "data.p.a", &options);
 	struct regent_eval *eval = regent_eval_new();
 
-	(void)state;
 	assert_int_equal(regent_eval_run(eval, query), REGENT_OK);
 	assert_true(regent_value_is_true(regent_eval_result(eval)));
 	regent_eval_free(eval);
 	regent_query_free(query);
 }
 
-static void
-print_option_captures_output(void **state)
+TEST(print_option_captures_output)
 {
 	const struct regent_policy_options options = {
 		.size = sizeof(options), .print = true };
@@ -342,7 +317,6 @@ print_option_captures_output(void **state)
 	    "package p\na if print(\"x is\", 1)", "data.p.a", &options);
 	struct regent_eval *eval = regent_eval_new();
 
-	(void)state;
 	assert_string_equal(regent_eval_printed(eval), "");
 	assert_int_equal(regent_eval_run(eval, query), REGENT_OK);
 	assert_string_equal(regent_eval_printed(eval), "x is 1\n");
@@ -362,8 +336,7 @@ text(struct regent_memory *memory, const char *s)
 	return value;
 }
 
-static void
-values_are_made_and_read_back(void **state)
+TEST(values_are_made_and_read_back)
 {
 	struct regent_memory *memory = regent_memory_new();
 	struct regent_value items[4] = { regent_value_int(2),
@@ -374,7 +347,6 @@ values_are_made_and_read_back(void **state)
 	int64_t i;
 	double d;
 
-	(void)state;
 	keys[0] = text(memory, "set");
 	keys[1] = text(memory, "n");
 	assert_int_equal(regent_value_set(memory, items, 4, &values[0]),
@@ -405,14 +377,12 @@ values_are_made_and_read_back(void **state)
 	regent_memory_free(memory);
 }
 
-static void
-invalid_values_are_refused(void **state)
+TEST(invalid_values_are_refused)
 {
 	struct regent_memory *memory = regent_memory_new();
 	struct regent_value none = regent_value_undefined(), v = none;
 	struct regent_errors *errors;
 
-	(void)state;
 	assert_int_equal(regent_value_double(memory, NAN, &v), REGENT_INVALID);
 	assert_int_equal(regent_value_number(memory, "01", 2, &v),
 	    REGENT_INVALID);
@@ -432,8 +402,7 @@ invalid_values_are_refused(void **state)
 	regent_memory_free(memory);
 }
 
-static void
-messagepack_round_trips(void **state)
+TEST(messagepack_round_trips)
 {
 	struct regent_query *query = prepare("package p\n"
 	    "s := {x | some x in input.xs}", "data.p.s");
@@ -443,7 +412,6 @@ messagepack_round_trips(void **state)
 	const void *bytes;
 	size_t len;
 
-	(void)state;
 	/* {"xs": [2, 1, 2]} */
 	assert_int_equal(regent_eval_set_input_msgpack(eval,
 	    "\x81\xa2xs\x93\x02\x01\x02", 8), REGENT_OK);
@@ -458,14 +426,12 @@ messagepack_round_trips(void **state)
 	regent_query_free(query);
 }
 
-static void
-a_result_outlives_its_input(void **state)
+TEST(a_result_outlives_its_input)
 {
 	static const char *const inputs[] = { "{\"a\": \"one\"}", "{\"a\": \"two\"}" };
 	struct regent_query *query = prepare("package p\nx := input.a", "data.p.x");
 	struct regent_eval *eval = regent_eval_new();
 
-	(void)state;
 	for (int round = 0; round < 3; round++) {
 		for (int i = 0; i < 3; i++) {
 			assert_int_equal(regent_eval_set_input_json(eval, inputs[i > 0],
@@ -479,13 +445,11 @@ a_result_outlives_its_input(void **state)
 	regent_query_free(query);
 }
 
-static void
-parse_error_clears_the_input(void **state)
+TEST(parse_error_clears_the_input)
 {
 	struct regent_query *query = prepare("package p\nx := input", "data.p.x");
 	struct regent_eval *eval = regent_eval_new();
 
-	(void)state;
 	assert_int_equal(regent_eval_set_input_json(eval, "{}", 2), REGENT_OK);
 	assert_int_equal(regent_eval_set_input_json(eval, "{", 1),
 	    REGENT_SYNTAX);
@@ -499,8 +463,7 @@ parse_error_clears_the_input(void **state)
 
 /* -- Slots, limits, errors and cancellation -- */
 
-static void
-slots_make_the_input_from_values(void **state)
+TEST(slots_make_the_input_from_values)
 {
 	static const struct regent_slot fields[] = {
 		{ "input.user.role", REGENT_STRING },
@@ -517,7 +480,6 @@ slots_make_the_input_from_values(void **state)
 	struct regent_value values[5] = { 0 };
 	struct regent_slots *slots;
 
-	(void)state;
 	assert_int_equal(regent_slots_new(fields, 5, &slots), REGENT_OK);
 	for (int round = 0; round < 3; round++) {
 		assert_int_equal(regent_value_string(memory, "admin", 5,
@@ -560,8 +522,7 @@ slots_make_the_input_from_values(void **state)
 	regent_memory_free(memory);
 }
 
-static void
-invalid_slots_are_refused(void **state)
+TEST(invalid_slots_are_refused)
 {
 	static const struct regent_slot cases[][2] = {
 		{ { "input", 0 }, { "input.b", 0 } },
@@ -578,7 +539,6 @@ invalid_slots_are_refused(void **state)
 	};
 	struct regent_slots *slots = NULL;
 
-	(void)state;
 	for (size_t i = 0; i < sizeof(cases) / sizeof(*cases); i++)
 		assert_int_equal(regent_slots_new(cases[i], 2, &slots),
 		    REGENT_INVALID);
@@ -587,8 +547,7 @@ invalid_slots_are_refused(void **state)
 	regent_slots_free(NULL);
 }
 
-static void
-limit_error_names_the_limit(void **state)
+TEST(limit_error_names_the_limit)
 {
 	struct regent_query *query = prepare("package p\n"
 	    "greedy := numbers.range(1, 10000000)\n"
@@ -599,7 +558,6 @@ limit_error_names_the_limit(void **state)
 		.memory = 8 << 20, .fuel = 100000 };
 	const struct regent_error *error;
 
-	(void)state;
 	assert_int_equal(regent_eval_set_limits(eval, &limits), REGENT_OK);
 	assert_int_equal(regent_eval_set_input_json(eval, "\"greedy\"", 8),
 	    REGENT_OK);
@@ -619,15 +577,13 @@ limit_error_names_the_limit(void **state)
 	regent_query_free(query);
 }
 
-static void
-conflict_error_has_a_location(void **state)
+TEST(conflict_error_has_a_location)
 {
 	struct regent_query *query = prepare("package p\nx := 1\nx := 2",
 	    "data.p.x");
 	struct regent_eval *eval = regent_eval_new();
 	const struct regent_error *error;
 
-	(void)state;
 	assert_int_equal(regent_eval_run(eval, query), REGENT_FAILED);
 	error = regent_errors_get(regent_eval_errors(eval), 0);
 	assert_string_equal(error->code, "eval_conflict_error");
@@ -644,8 +600,7 @@ cancel(void *eval)
 	return NULL;
 }
 
-static void
-another_thread_can_cancel(void **state)
+TEST(another_thread_can_cancel)
 {
 	struct regent_query *forever = prepare("package p\nx := count([1 |"
 	    " numbers.range(1, 10000)[_]; numbers.range(1, 10000)[_];"
@@ -654,7 +609,6 @@ another_thread_can_cancel(void **state)
 	struct regent_eval *eval = regent_eval_new();
 	pthread_t thread;
 
-	(void)state;
 	assert_int_equal(pthread_create(&thread, NULL, cancel, eval), 0);
 	assert_int_equal(regent_eval_run(eval, forever), REGENT_CANCELLED);
 	assert_int_equal(pthread_join(thread, NULL), 0);
@@ -668,8 +622,7 @@ another_thread_can_cancel(void **state)
 	regent_query_free(quick);
 }
 
-static void
-time_and_seed_make_evaluations_repeat(void **state)
+TEST(time_and_seed_make_evaluations_repeat)
 {
 	struct regent_query *query = prepare("package p\n"
 	    "x := [time.now_ns(), rand.intn(\"a\", 1000000)]", "data.p.x");
@@ -677,7 +630,6 @@ time_and_seed_make_evaluations_repeat(void **state)
 	struct regent_memory *memory = regent_memory_new();
 	struct regent_value first;
 
-	(void)state;
 	regent_eval_set_time(eval, 1234567890);
 	regent_eval_set_seed(eval, 7);
 	assert_int_equal(regent_eval_run(eval, query), REGENT_OK);
@@ -717,8 +669,7 @@ acme_double(void *ctx, struct regent_builtin_call *call,
 	return REGENT_OK;
 }
 
-static void
-builtins_of_the_application_are_called(void **state)
+TEST(builtins_of_the_application_are_called)
 {
 	static const struct {
 		const char *input;
@@ -743,7 +694,6 @@ builtins_of_the_application_are_called(void **state)
 	    prepare_with("package p\nd := acme.double(input)", "data.p", &options);
 	struct regent_eval *eval = regent_eval_new();
 
-	(void)state;
 	for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
 		assert_int_equal(regent_eval_set_input_json(eval,
 		    cases[i].input, strlen(cases[i].input)), REGENT_OK);
@@ -760,8 +710,7 @@ builtins_of_the_application_are_called(void **state)
 	regent_query_free(query);
 }
 
-static void
-builtins_of_the_application_can_be_mocked_and_are_checked(void **state)
+TEST(builtins_of_the_application_can_be_mocked_and_are_checked)
 {
 	int calls = 0;
 	const struct regent_builtin builtin = { "acme.double", 1, NULL,
@@ -777,7 +726,6 @@ builtins_of_the_application_can_be_mocked_and_are_checked(void **state)
 	struct regent_eval *eval = regent_eval_new();
 	struct regent_policy *policy;
 
-	(void)state;
 	assert_int_equal(regent_eval_run(eval, query), REGENT_OK);
 	assert_json(regent_eval_result(eval), "5");
 	assert_int_equal(calls, 0);
@@ -787,8 +735,7 @@ builtins_of_the_application_can_be_mocked_and_are_checked(void **state)
 	regent_query_free(query);
 }
 
-static void
-invalid_builtins_are_refused(void **state)
+TEST(invalid_builtins_are_refused)
 {
 	static const struct regent_builtin refused[] = {
 		{ "count", 1, NULL, acme_double, NULL },
@@ -802,7 +749,6 @@ invalid_builtins_are_refused(void **state)
 	const struct regent_module module = { "p.rego", "package p", 9 };
 	struct regent_policy *policy;
 
-	(void)state;
 	for (size_t i = 0; i < sizeof(refused) / sizeof(refused[0]); i++) {
 		const struct regent_policy_options options = {
 			.size = sizeof(options), .builtins = &refused[i],
@@ -837,8 +783,7 @@ eval_loop(void *data)
 	return (void *)wrong;
 }
 
-static void
-one_policy_serves_many_threads(void **state)
+TEST(one_policy_serves_many_threads)
 {
 	struct regent_query *query = prepare("package p\n"
 	    "f(x) := x * x\n"
@@ -846,7 +791,6 @@ one_policy_serves_many_threads(void **state)
 	    "data.p.y");
 	pthread_t threads[THREADS];
 
-	(void)state;
 	for (size_t i = 0; i < THREADS; i++)
 		assert_int_equal(pthread_create(&threads[i], NULL, eval_loop,
 		    query), 0);
@@ -857,42 +801,4 @@ one_policy_serves_many_threads(void **state)
 		assert_null(wrong);
 	}
 	regent_query_free(query);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(one_eval_handles_many_inputs),
-		cmocka_unit_test(results_have_values_and_bindings),
-		cmocka_unit_test(errors_have_location_code_and_hint),
-		cmocka_unit_test(invalid_query_returns_errors),
-		cmocka_unit_test(options_that_cannot_be_used_are_refused),
-		cmocka_unit_test(a_type_that_does_not_fit_a_builtin_is_refused),
-		cmocka_unit_test(
-		    data_belongs_to_the_policy_and_can_be_replaced),
-		cmocka_unit_test(a_rule_and_data_of_one_path_do_not_compile),
-		cmocka_unit_test(missing_bundle_error_names_the_file),
-		cmocka_unit_test(a_policy_outside_of_its_bundle_s_roots_is_refused),
-		cmocka_unit_test(rego_v0_is_an_option),
-		cmocka_unit_test(print_option_captures_output),
-		cmocka_unit_test(values_are_made_and_read_back),
-		cmocka_unit_test(invalid_values_are_refused),
-		cmocka_unit_test(messagepack_round_trips),
-		cmocka_unit_test(a_result_outlives_its_input),
-		cmocka_unit_test(parse_error_clears_the_input),
-		cmocka_unit_test(slots_make_the_input_from_values),
-		cmocka_unit_test(invalid_slots_are_refused),
-		cmocka_unit_test(limit_error_names_the_limit),
-		cmocka_unit_test(conflict_error_has_a_location),
-		cmocka_unit_test(another_thread_can_cancel),
-		cmocka_unit_test(time_and_seed_make_evaluations_repeat),
-		cmocka_unit_test(builtins_of_the_application_are_called),
-		cmocka_unit_test(
-		    builtins_of_the_application_can_be_mocked_and_are_checked),
-		cmocka_unit_test(invalid_builtins_are_refused),
-		cmocka_unit_test(one_policy_serves_many_threads),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,13 +1,7 @@
 /* Tests that each error hint appears for its mistake and not for similar errors. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "rego/error_hints.h"
 #include "rego/rego.h"
+#include "unit/harness.h"
 
 /* Compiles and strictly evaluates a module, and appends the hints of its errors. */
 static void
@@ -83,10 +77,8 @@ static const struct {
 	    "x if \"3\" == true", REGO_V1 },
 };
 
-static void
-each_hint_shows_for_its_mistake_only(void **state)
+TEST(each_hint_shows_for_its_mistake_only)
 {
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		for (int silent = 0; silent < 2; silent++) {
 			struct buf text = { 0 }, hints = { 0 };
@@ -105,8 +97,7 @@ each_hint_shows_for_its_mistake_only(void **state)
 }
 
 /* The error texts are OPA's. */
-static void
-type_errors_have_hints(void **state)
+TEST(type_errors_have_hints)
 {
 	static const char *const texts[][3] = {
 		{ "plus: invalid argument(s)", "have: (string, number, _)\n"
@@ -125,7 +116,6 @@ type_errors_have_hints(void **state)
 	struct arena *arena = arena_new();
 	struct rego_errors errors = { .arena = arena };
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(texts); i++) {
 		rego_error_add(&errors, REGO_TYPE, NULL, "%s", texts[i][0]);
 		if (texts[i][1] != NULL)
@@ -146,8 +136,7 @@ type_errors_have_hints(void **state)
 	arena_free(arena);
 }
 
-static void
-glob_star_matches_any_text(void **state)
+TEST(glob_star_matches_any_text)
 {
 	static const struct {
 		const char *pattern, *text, *first; /* NULL if it does not match. */
@@ -164,7 +153,6 @@ glob_star_matches_any_text(void **state)
 		{ "abc", "ab", NULL },
 	};
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(matches); i++) {
 		struct str first = STR("");
 		bool yes = hint_matches(matches[i].pattern,
@@ -174,16 +162,4 @@ glob_star_matches_any_text(void **state)
 		if (yes)
 			assert_true(str_eq_c(first, matches[i].first));
 	}
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(each_hint_shows_for_its_mistake_only),
-		cmocka_unit_test(type_errors_have_hints),
-		cmocka_unit_test(glob_star_matches_any_text),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,13 +1,8 @@
 /* Tests the Rego engine through its public API: compile, prepare and evaluate. */
 #include <pthread.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 
 #include "rego/rego.h"
+#include "unit/harness.h"
 
 struct setup {
 	const char *module; /* Rego v1; may be NULL. */
@@ -110,10 +105,8 @@ assert_run(struct setup setup, const char *want)
 
 /* Results */
 
-static void
-query_returns_values_and_bindings(void **state)
+TEST(query_returns_values_and_bindings)
 {
-	UNUSED(state);
 	assert_run((struct setup){ .query = "x := 1; y := x + 1" },
 	    "true true {\"x\": 1, \"y\": 2}");
 	assert_run((struct setup){ .query = "1 == 2" }, "false {}");
@@ -124,13 +117,11 @@ query_returns_values_and_bindings(void **state)
 	    "1 {\"i\": 0}; 2 {\"i\": 1}");
 }
 
-static void
-rule_hides_base_document_at_its_path(void **state)
+TEST(rule_hides_base_document_at_its_path)
 {
 	const char *module = "package a.b\np := 1\nq contains 2\nf(x) := x\n";
 	const char *data = "{\"a\":{\"b\":{\"p\":7,\"z\":8},\"c\":9}}";
 
-	UNUSED(state);
 	assert_run((struct setup){ module, "data.a.b.p", NULL, data, false },
 	    "1 {}");
 	assert_run((struct setup){ module, "data.a.b.z", NULL, data, false },
@@ -145,14 +136,12 @@ rule_hides_base_document_at_its_path(void **state)
 	    "true 1 {\"k\": \"b\"}");
 }
 
-static void
-ref_head_rules_build_nested_objects(void **state)
+TEST(ref_head_rules_build_nested_objects)
 {
 	const char *module = "package t\n"
 			     "p.q[x].r := y if some x, y in [3, 4]\n"
 			     "p.q.k.s contains v if some v in {5, 6}\n";
 
-	UNUSED(state);
 	assert_run((struct setup){ .module = module, .query = "data.t.p" },
 	    "{\"q\": {0: {\"r\": 3}, 1: {\"r\": 4}, "
 	    "\"k\": {\"s\": {5, 6}}}} {}");
@@ -161,31 +150,7 @@ ref_head_rules_build_nested_objects(void **state)
 	    "4 {}");
 }
 
-/* Rules under one key may depend on each other if their names differ. */
-static void
-keyed_lookup_skips_sibling_rules(void **state)
-{
-	const char *module = "package t\n"
-			     "p[x].a if { some x in [1, 2]; p[x].b }\n"
-			     "p[x].b if { some x in [1, 3]; not p[x].c.d }\n"
-			     "p[x].c.d if { x := 3; not p[x].c.e }\n"
-			     "q[x][y].a := z + 1 if {\n"
-			     "	some x in [1, 2]; y := x; z := q[x][y].b }\n"
-			     "q[x][y].b := x if { x := 1; y := x }\n"
-			     "all := {x | p[x].a}\n";
-
-	UNUSED(state);
-	assert_run((struct setup){ .module = module, .query = "data.t" },
-	    "{\"all\": {1}, \"p\": {1: {\"a\": true, \"b\": true}, "
-	    "3: {\"c\": {\"d\": true}}}, "
-	    "\"q\": {1: {1: {\"a\": 2, \"b\": 1}}}} {}");
-	assert_run((struct setup){ .module = module,
-		       .query = "data.t.p[x].a; not data.t.p[x].nothing" },
-	    "true true {\"x\": 1}");
-}
-
-static void
-else_and_default_apply_when_undefined(void **state)
+TEST(else_and_default_apply_when_undefined)
 {
 	const char *module = "package t\n"
 			     "default d := 0\n"
@@ -194,7 +159,6 @@ else_and_default_apply_when_undefined(void **state)
 			     "default f(_) := 9\n"
 			     "f(1) := 10\n";
 
-	UNUSED(state);
 	assert_run((struct setup){ .module = module, .query = "data.t" },
 	    "{\"d\": 0} {}");
 	assert_run((struct setup){ .module = module, .query = "data.t",
@@ -205,10 +169,29 @@ else_and_default_apply_when_undefined(void **state)
 	    "19 {}");
 }
 
-static void
-patterns_bind_on_either_side(void **state)
+/* Rules under one key may depend on each other if their names differ. */
+TEST(keyed_lookup_skips_sibling_rules)
 {
-	UNUSED(state);
+	const char *module = "package t\n"
+			     "p[x].a if { some x in [1, 2]; p[x].b }\n"
+			     "p[x].b if { some x in [1, 3]; not p[x].c.d }\n"
+			     "p[x].c.d if { x := 3; not p[x].c.e }\n"
+			     "q[x][y].a := z + 1 if {\n"
+			     "	some x in [1, 2]; y := x; z := q[x][y].b }\n"
+			     "q[x][y].b := x if { x := 1; y := x }\n"
+			     "all := {x | p[x].a}\n";
+
+	assert_run((struct setup){ .module = module, .query = "data.t" },
+	    "{\"all\": {1}, \"p\": {1: {\"a\": true, \"b\": true}, "
+	    "3: {\"c\": {\"d\": true}}}, "
+	    "\"q\": {1: {1: {\"a\": 2, \"b\": 1}}}} {}");
+	assert_run((struct setup){ .module = module,
+		       .query = "data.t.p[x].a; not data.t.p[x].nothing" },
+	    "true true {\"x\": 1}");
+}
+
+TEST(patterns_bind_on_either_side)
+{
 	assert_run((struct setup){ .query = "[x, y] = [y, 1]" },
 	    "true {\"x\": 1, \"y\": 1}");
 	assert_run((struct setup){
@@ -232,12 +215,10 @@ static const char mocks[] = "package t\n"
 			    "both := {\"one\": one, \"in\": input.a}\n"
 			    "r := count([1, 2])\n";
 
-static void
-long_chains_and_bodies_in_any_order_are_evaluated(void **state)
+TEST(long_chains_and_bodies_in_any_order_are_evaluated)
 {
 	struct buf text = { 0 };
 
-	UNUSED(state);
 	buf_add_c(&text, "package t\np := 1");
 	for (unsigned i = 0; i < 5000; i++)
 		buf_add_c(&text, " + 1");
@@ -250,12 +231,10 @@ long_chains_and_bodies_in_any_order_are_evaluated(void **state)
 	buf_fini(&text);
 }
 
-static void
-deep_rule_chains_are_evaluated(void **state)
+TEST(deep_rule_chains_are_evaluated)
 {
 	struct buf text = { 0 };
 
-	UNUSED(state);
 	buf_add_c(&text, "package t\nr0 := 1\nf0(x) := x\n");
 	for (unsigned i = 0; i < 700; i++)
 		buf_printf(&text, "r%u := r%u + 1\n"
@@ -269,8 +248,7 @@ deep_rule_chains_are_evaluated(void **state)
 
 /* The compiler hoists refs out of arrays, and allows variables in sets that are
  * ref operands. */
-static void
-unbindable_variable_is_undefined(void **state)
+TEST(unbindable_variable_is_undefined)
 {
 	const char *module = "package t\n"
 			     "r contains x if { some x in [[1, 2], {1, 2}] }\n"
@@ -278,15 +256,12 @@ unbindable_variable_is_undefined(void **state)
 			     "b contains x if { [2, x, 3] = [x.foo, 2, 3] }\n"
 			     "c := x if { x = r[{unknown, 2}] }\n";
 
-	UNUSED(state);
 	assert_run((struct setup){ module, "data.t", NULL, NULL, false },
 	    "{\"b\": set(), \"r\": {[1, 2], {1, 2}}} {}");
 }
 
-static void
-with_replaces_for_one_expression(void **state)
+TEST(with_replaces_for_one_expression)
 {
-	UNUSED(state);
 	assert_run((struct setup){ .module = mocks,
 		       .query = "data.t.both with input.a as 3 "
 				"with data.t.one as 2",
@@ -298,13 +273,11 @@ with_replaces_for_one_expression(void **state)
 	    "true true {\"x\": 3, \"y\": 0}");
 }
 
-static void
-with_target_with_non_string_key_fails(void **state)
+TEST(with_target_with_non_string_key_fails)
 {
 	static const char *const paths[] = { "input[1]", "input.a[{1}].b",
 		"data.x[true]", "data.x[input.y]" };
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(paths); i++) {
 		struct buf query = { 0 }, out = { 0 };
 
@@ -318,12 +291,10 @@ with_target_with_non_string_key_fails(void **state)
 }
 
 /* This matches OPA's behavior. */
-static void
-replaced_document_is_merged_in_parent(void **state)
+TEST(replaced_document_is_merged_in_parent)
 {
 	const char *data = "{\"a\":{\"b\":{\"x\":1}}}";
 
-	UNUSED(state);
 	assert_run((struct setup){ .data = data,
 		       .query = "data.a.b with data.a.b as {\"y\": 2}" },
 	    "{\"y\": 2} {}");
@@ -335,10 +306,8 @@ replaced_document_is_merged_in_parent(void **state)
 	    "{\"y\": 2} {\"k\": \"b\"}");
 }
 
-static void
-mock_can_call_original_function(void **state)
+TEST(mock_can_call_original_function)
 {
-	UNUSED(state);
 	assert_run((struct setup){ .module = mocks,
 		       .query = "data.t.f(1) with data.t.f as data.t.g" },
 	    "20 {}");
@@ -352,8 +321,7 @@ mock_can_call_original_function(void **state)
 }
 
 /* Extending a set must not modify the constant that other keys share. */
-static void
-members_are_added_to_the_set_of_another_rule(void **state)
+TEST(members_are_added_to_the_set_of_another_rule)
 {
 	const char *module = "package t\n"
 	    "r[u].s := {1} if some u in [\"a\", \"b\"]\n"
@@ -361,7 +329,6 @@ members_are_added_to_the_set_of_another_rule(void **state)
 	    "n[u].s := 1 if some u in [\"a\", \"b\"]\n"
 	    "n.a.s contains 2\n";
 
-	UNUSED(state);
 	assert_run((struct setup){ .module = module, .query = "x := "
 		       "[r | some b in [true, false]; r := data.t.r with "
 		       "input.x as b]" },
@@ -376,8 +343,7 @@ members_are_added_to_the_set_of_another_rule(void **state)
 
 /* Errors */
 
-static void
-network_builtins_fail_to_compile_offline(void **state)
+TEST(network_builtins_fail_to_compile_offline)
 {
 	static const struct {
 		const char *rule, *error;
@@ -392,7 +358,6 @@ network_builtins_fail_to_compile_offline(void **state)
 		    "" },
 	};
 
-	UNUSED(state);
 	for (size_t i = 0; i < 2 * ARRAY_LEN(cases); i++) {
 		const char *rule = cases[i / 2].rule;
 		bool offline = i % 2 == 1;
@@ -416,10 +381,8 @@ network_builtins_fail_to_compile_offline(void **state)
 	}
 }
 
-static void
-conflicts_report_their_locations(void **state)
+TEST(conflicts_report_their_locations)
 {
-	UNUSED(state);
 	assert_run((struct setup){ .module = "package t\np := 1\np := 2\n",
 		       .query = "data.t.p" },
 	    "test.rego:3: eval_conflict_error: rule data.t.p produced "
@@ -444,8 +407,7 @@ conflicts_report_their_locations(void **state)
 	    "test.rego:2: eval_conflict_error: object keys must be unique");
 }
 
-static void
-only_requested_key_is_evaluated(void **state)
+TEST(only_requested_key_is_evaluated)
 {
 	const char *module = "package t\n"
 			     "p[x] := y if {\n"
@@ -453,20 +415,17 @@ only_requested_key_is_evaluated(void **state)
 			     "\tsome y in [1, x]\n"
 			     "}\n";
 
-	UNUSED(state);
 	assert_run((struct setup){ .module = module, .query = "data.t.p[1]" },
 	    "1 {}");
 	assert_run((struct setup){ .module = module, .query = "data.t.p[2]" },
 	    "test.rego:2: eval_conflict_error: object keys must be unique");
 }
 
-static void
-builtin_errors_are_undefined_unless_strict(void **state)
+TEST(builtin_errors_are_undefined_unless_strict)
 {
 	const char *module = "package t\np := 1 / input.x\n"
 			     "q if not p\n";
 
-	UNUSED(state);
 	assert_run((struct setup){ module, "data.t.q", "{\"x\":0}", NULL,
 		       false },
 	    "true {}");
@@ -479,8 +438,7 @@ builtin_errors_are_undefined_unless_strict(void **state)
 
 /* The error is fatal even without strict errors, because `not` would turn an
  * undefined result into true. */
-static void
-network_builtin_without_host_is_fatal(void **state)
+TEST(network_builtin_without_host_is_fatal)
 {
 	static const char *const calls[][2] = {
 		{ "not http.send({\"method\": \"get\", \"url\": \"x\"})",
@@ -496,7 +454,6 @@ network_builtin_without_host_is_fatal(void **state)
 	};
 	struct buf out = { 0 };
 
-	UNUSED(state);
 	for (size_t i = 0; i < 2 * ARRAY_LEN(calls); i++) {
 		buf_clear(&out);
 		run(&(struct setup){ .query = calls[i / 2][0],
@@ -510,8 +467,7 @@ network_builtin_without_host_is_fatal(void **state)
 	    "{\"b\": 2} {}");
 }
 
-static void
-fuel_limit_stops_long_evaluation(void **state)
+TEST(fuel_limit_stops_long_evaluation)
 {
 	struct rego_policy *policy = compile("package t\n"
 	    "xs := numbers.range(1, 1000)\n"
@@ -522,7 +478,6 @@ fuel_limit_stops_long_evaluation(void **state)
 	struct rego_eval eval = { .limits = { .fuel = 1000000 } };
 	struct value v;
 
-	UNUSED(state);
 	assert_int_equal(rego_eval_value(query, &eval, arena, &v, &errors),
 	    ERR_LIMIT);
 	assert_int_equal(errors.list.items[0].code, REGO_EVAL_CANCEL);
@@ -532,8 +487,7 @@ fuel_limit_stops_long_evaluation(void **state)
 }
 
 /* Wherever the fuel runs out, no further error may follow the limit error. */
-static void
-fuel_may_end_at_any_step_of_a_builtin(void **state)
+TEST(fuel_may_end_at_any_step_of_a_builtin)
 {
 	struct rego_policy *policy = compile(NULL);
 	struct rego_query *query = prepare(policy,
@@ -543,7 +497,6 @@ fuel_may_end_at_any_step_of_a_builtin(void **state)
 	enum err e = ERR_LIMIT;
 	uint64_t fuel = 0;
 
-	UNUSED(state);
 	while (e == ERR_LIMIT) {
 		struct rego_errors errors = { .arena = arena };
 		struct rego_eval eval = { .strict_errors = true,
@@ -588,10 +541,8 @@ assert_refused(const char *head, const char *part, int n, const char *tail,
 	arena_free(errors.arena);
 }
 
-static void
-oversized_modules_are_rejected(void **state)
+TEST(oversized_modules_are_rejected)
 {
-	UNUSED(state);
 	assert_refused("package a", ".a", 100000, "\np := 1\n",
 	    "path has more than 500 parts");
 	assert_refused("package a\np if {", "input.x;", 100000, "true}\n",
@@ -631,8 +582,7 @@ evaluate_often(void *arg)
 	return NULL;
 }
 
-static void
-threads_share_a_policy(void **state)
+TEST(threads_share_a_policy)
 {
 	struct rego_policy *policy = compile("package t\n"
 	    "double(x) := 2 * x\n"
@@ -641,7 +591,6 @@ threads_share_a_policy(void **state)
 	struct shared shared[4];
 	pthread_t threads[4];
 
-	UNUSED(state);
 	rego_policy_unref(policy); /* The query keeps a reference. */
 	for (size_t i = 0; i < ARRAY_LEN(threads); i++) {
 		shared[i] = (struct shared){ query, 0 };
@@ -658,14 +607,12 @@ threads_share_a_policy(void **state)
 
 /* Other API functions */
 
-static void
-rules_are_listed_with_locations(void **state)
+TEST(rules_are_listed_with_locations)
 {
 	struct rego_policy *policy = compile("package a.b\n"
 	    "test_x if true\nq[1] := 2\np[x] := 3 if x := 4\n");
 	struct rego_rule_info info;
 
-	UNUSED(state);
 	assert_int_equal(rego_policy_n_rules(policy), 3);
 	info = rego_policy_rule(policy, 0);
 	assert_string_equal(info.path, "data.a.b.test_x");
@@ -681,8 +628,7 @@ rules_are_listed_with_locations(void **state)
 	rego_policy_unref(policy);
 }
 
-static void
-base_document_at_rule_path_is_a_conflict(void **state)
+TEST(base_document_at_rule_path_is_a_conflict)
 {
 	const struct rego_source source = { "test.rego",
 		STR("package a.b\nq := 1\np := 2\n"), REGO_V1 };
@@ -692,7 +638,6 @@ base_document_at_rule_path_is_a_conflict(void **state)
 		"{\"a\":{\"b\":{\"q\":1,\"p\":2}}}" };
 	struct buf out = { 0 };
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(good) + ARRAY_LEN(bad); i++) {
 		bool clashes = i >= ARRAY_LEN(good);
 		struct rego_errors errors = { .arena = arena_new() };
@@ -717,7 +662,62 @@ base_document_at_rule_path_is_a_conflict(void **state)
 }
 
 static void
-a_plan_prints_as_text(void **state)
+print_and_evaluate(struct rego_query *query, struct buf *out)
+{
+	struct arena *arena = arena_new();
+	struct rego_errors errors = { .arena = arena };
+	struct value v;
+
+	rego_query_print(query, out);
+	if (rego_eval_value(query, &(struct rego_eval){ 0 }, arena, &v, &errors) != OK)
+		rego_errors_format(&errors, out);
+	else if (value_defined(v))
+		value_to_rego(v, out);
+	rego_query_free(query);
+	arena_free(arena);
+}
+
+TEST(prepare_rule_matches_prepare_by_path)
+{
+	struct rego_policy *policy = compile("package t[\"a-b\"]\n"
+	    "a := 1\nb if false\nc := 1\nc := 2\nd contains 1\ne[x] := 1 if x := 2\n"
+	    "f.g.h := 3\ni[1] := 2\ndefault j := 4\nk[x] := 1 if x := \"y\"\nk.z := 2");
+	struct rego_errors errors = { .arena = arena_new() };
+
+	for (size_t i = 0; i < rego_policy_n_rules(policy); i++) {
+		struct buf got = { 0 }, want = { 0 };
+		struct rego_query *query;
+
+		assert_int_equal(rego_prepare_rule(policy, i, &query, &errors), OK);
+		print_and_evaluate(query, &got);
+		print_and_evaluate(prepare(policy,
+				       rego_policy_rule(policy, i).path),
+		    &want);
+		assert_string_equal(buf_cstr(&got), buf_cstr(&want));
+		buf_fini(&got);
+		buf_fini(&want);
+	}
+	arena_free(errors.arena);
+	rego_policy_unref(policy);
+}
+
+/* The names differ only in bytes that the search hint hash skips. */
+TEST(rules_with_colliding_hashes_are_found)
+{
+	struct buf module = { 0 };
+
+	buf_add_c(&module, "package t\n");
+	for (int i = 10; i < 60; i++)
+		buf_printf(&module, "same%d_in_the_middle_and_end := %d\n", i, i);
+	assert_run((struct setup){ .module = buf_cstr(&module),
+	    .query = "[data.t.same10_in_the_middle_and_end, "
+		     "data.t.same59_in_the_middle_and_end, "
+		     "sum([data.t[sprintf(`same%d_in_the_middle_and_end`, [i])] | "
+		     "i := numbers.range(0, 99)[_]])]" }, "[10, 59, 1725] {}");
+	buf_fini(&module);
+}
+
+TEST(a_plan_prints_as_text)
 {
 	struct rego_policy *policy = compile("package t\n"
 	    "p contains x if {\n"
@@ -727,7 +727,6 @@ a_plan_prints_as_text(void **state)
 	    "q(1) := true\n");
 	struct buf out = { 0 };
 
-	UNUSED(state);
 	rego_policy_print(policy, &out);
 	assert_string_equal(buf_cstr(&out),
 	    "partial data.t.p args=0 locals=5\n"
@@ -764,15 +763,13 @@ a_plan_prints_as_text(void **state)
 	rego_policy_unref(policy);
 }
 
-static void
-terms_are_parsed_as_values(void **state)
+TEST(terms_are_parsed_as_values)
 {
 	struct arena *arena = arena_new();
 	struct rego_errors errors = { .arena = arena };
 	struct value v;
 	struct buf out = { 0 };
 
-	UNUSED(state);
 	assert_int_equal(rego_parse_value(arena,
 			     STR("{{1, 2}: [true, null], 3: set()}"), &v,
 			     &errors),
@@ -799,8 +796,7 @@ eval_with_nondet(struct arena *arena, const struct rego_query *query, int64_t no
 	return v;
 }
 
-static void
-nondet_cache_replays_results(void **state)
+TEST(nondet_cache_replays_results)
 {
 	struct arena *arena = arena_new();
 	struct rego_policy *policy = compile("package t\n"
@@ -811,7 +807,6 @@ nondet_cache_replays_results(void **state)
 	const struct value *rand;
 	struct buf out = { 0 };
 
-	UNUSED(state);
 	first = eval_with_nondet(arena, query, 1, VALUE_UNDEF, &used);
 	second = eval_with_nondet(arena, query, 2, VALUE_UNDEF, NULL);
 	assert_false(value_eq(first, second));
@@ -829,15 +824,13 @@ nondet_cache_replays_results(void **state)
 	arena_free(arena);
 }
 
-static void
-deterministic_query_leaves_nondet_cache_empty(void **state)
+TEST(deterministic_query_leaves_nondet_cache_empty)
 {
 	struct arena *arena = arena_new();
 	struct rego_policy *policy = compile(NULL);
 	struct rego_query *query = prepare(policy, "1 + 1");
 	struct value used = VALUE_UNDEF;
 
-	UNUSED(state);
 	IGNORE_RESULT(!value_defined(eval_with_nondet(arena, query, 1,
 	    VALUE_UNDEF, &used)));
 	assert_int_equal(used.tag, VALUE_OBJECT);
@@ -845,110 +838,4 @@ deterministic_query_leaves_nondet_cache_empty(void **state)
 	rego_query_free(query);
 	rego_policy_unref(policy);
 	arena_free(arena);
-}
-
-static void
-print_and_evaluate(struct rego_query *query, struct buf *out)
-{
-	struct arena *arena = arena_new();
-	struct rego_errors errors = { .arena = arena };
-	struct value v;
-
-	rego_query_print(query, out);
-	if (rego_eval_value(query, &(struct rego_eval){ 0 }, arena, &v, &errors) != OK)
-		rego_errors_format(&errors, out);
-	else if (value_defined(v))
-		value_to_rego(v, out);
-	rego_query_free(query);
-	arena_free(arena);
-}
-
-static void
-prepare_rule_matches_prepare_by_path(void **state)
-{
-	struct rego_policy *policy = compile("package t[\"a-b\"]\n"
-	    "a := 1\nb if false\nc := 1\nc := 2\nd contains 1\ne[x] := 1 if x := 2\n"
-	    "f.g.h := 3\ni[1] := 2\ndefault j := 4\nk[x] := 1 if x := \"y\"\nk.z := 2");
-	struct rego_errors errors = { .arena = arena_new() };
-
-	UNUSED(state);
-	for (size_t i = 0; i < rego_policy_n_rules(policy); i++) {
-		struct buf got = { 0 }, want = { 0 };
-		struct rego_query *query;
-
-		assert_int_equal(rego_prepare_rule(policy, i, &query, &errors), OK);
-		print_and_evaluate(query, &got);
-		print_and_evaluate(prepare(policy,
-				       rego_policy_rule(policy, i).path),
-		    &want);
-		assert_string_equal(buf_cstr(&got), buf_cstr(&want));
-		buf_fini(&got);
-		buf_fini(&want);
-	}
-	arena_free(errors.arena);
-	rego_policy_unref(policy);
-}
-
-/* The names differ only in bytes that the search hint hash skips. */
-static void
-rules_with_colliding_hashes_are_found(void **state)
-{
-	struct buf module = { 0 };
-
-	UNUSED(state);
-	buf_add_c(&module, "package t\n");
-	for (int i = 10; i < 60; i++)
-		buf_printf(&module, "same%d_in_the_middle_and_end := %d\n", i, i);
-	assert_run((struct setup){ .module = buf_cstr(&module),
-	    .query = "[data.t.same10_in_the_middle_and_end, "
-		     "data.t.same59_in_the_middle_and_end, "
-		     "sum([data.t[sprintf(`same%d_in_the_middle_and_end`, [i])] | "
-		     "i := numbers.range(0, 99)[_]])]" }, "[10, 59, 1725] {}");
-	buf_fini(&module);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(query_returns_values_and_bindings),
-		cmocka_unit_test(rule_hides_base_document_at_its_path),
-		cmocka_unit_test(
-		    ref_head_rules_build_nested_objects),
-		cmocka_unit_test(else_and_default_apply_when_undefined),
-		cmocka_unit_test(
-		    keyed_lookup_skips_sibling_rules),
-		cmocka_unit_test(patterns_bind_on_either_side),
-		cmocka_unit_test(
-		    long_chains_and_bodies_in_any_order_are_evaluated),
-		cmocka_unit_test(deep_rule_chains_are_evaluated),
-		cmocka_unit_test(unbindable_variable_is_undefined),
-		cmocka_unit_test(with_replaces_for_one_expression),
-		cmocka_unit_test(with_target_with_non_string_key_fails),
-		cmocka_unit_test(
-		    replaced_document_is_merged_in_parent),
-		cmocka_unit_test(mock_can_call_original_function),
-		cmocka_unit_test(members_are_added_to_the_set_of_another_rule),
-		cmocka_unit_test(
-		    network_builtins_fail_to_compile_offline),
-		cmocka_unit_test(conflicts_report_their_locations),
-		cmocka_unit_test(only_requested_key_is_evaluated),
-		cmocka_unit_test(builtin_errors_are_undefined_unless_strict),
-		cmocka_unit_test(network_builtin_without_host_is_fatal),
-		cmocka_unit_test(fuel_limit_stops_long_evaluation),
-		cmocka_unit_test(fuel_may_end_at_any_step_of_a_builtin),
-		cmocka_unit_test(oversized_modules_are_rejected),
-		cmocka_unit_test(threads_share_a_policy),
-		cmocka_unit_test(rules_are_listed_with_locations),
-		cmocka_unit_test(
-		    base_document_at_rule_path_is_a_conflict),
-		cmocka_unit_test(prepare_rule_matches_prepare_by_path),
-		cmocka_unit_test(rules_with_colliding_hashes_are_found),
-		cmocka_unit_test(a_plan_prints_as_text),
-		cmocka_unit_test(terms_are_parsed_as_values),
-		cmocka_unit_test(nondet_cache_replays_results),
-		cmocka_unit_test(deterministic_query_leaves_nondet_cache_empty),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

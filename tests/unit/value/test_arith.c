@@ -1,13 +1,8 @@
 /* Tests arithmetic and rounding against OPA's results. */
-#include <stdarg.h>
-#include <stddef.h>
-#include <setjmp.h>
-#include <stdint.h>
-#include <cmocka.h>
-
 #include <stdio.h>
 
 #include "value/value.h"
+#include "unit/harness.h"
 
 static int
 setup(void **state)
@@ -22,6 +17,8 @@ teardown(void **state)
 	arena_free(*state);
 	return 0;
 }
+
+TEST_FIXTURE(setup, teardown);
 
 static struct value
 number(struct arena *arena, const char *text)
@@ -57,8 +54,7 @@ expect(struct arena *arena, const char *a, char op, const char *b,
 		    STR_ARG(value_number_text(v, scratch)), expected);
 }
 
-static void
-integers_are_exact(void **state)
+TEST(integers_are_exact)
 {
 	expect(*state, "1e2", '+', "1.0", "101");
 	expect(*state, "1e30", '+', "1", "1000000000000000000000000000001");
@@ -74,8 +70,7 @@ integers_are_exact(void **state)
 	expect(*state, "-0", '*', "5", "0");
 }
 
-static void
-fractions_have_a_mantissa_of_64_bits(void **state)
+TEST(fractions_have_a_mantissa_of_64_bits)
 {
 	expect(*state, "0.1", '+', "0.2", "0.3");
 	expect(*state, "1.1", '+', "2.2", "3.3000000000000000002");
@@ -91,8 +86,7 @@ fractions_have_a_mantissa_of_64_bits(void **state)
 	    "9223372036854775808");
 }
 
-static void
-the_exponent_form_starts_at_six_digits(void **state)
+TEST(the_exponent_form_starts_at_six_digits)
 {
 	expect(*state, "1234567.5", '+', "0.25", "1.23456775e+06");
 	expect(*state, "123456.5", '+', "1", "123457.5");
@@ -102,8 +96,7 @@ the_exponent_form_starts_at_six_digits(void **state)
 	expect(*state, "1e-400", '*', "3", "3e-400");
 }
 
-static void
-error_messages_match_opa(void **state)
+TEST(error_messages_match_opa)
 {
 	expect(*state, "1", '/', "0", "=divide by zero");
 	expect(*state, "1", '/', "0.0", "=divide by zero");
@@ -112,8 +105,7 @@ error_messages_match_opa(void **state)
 	expect(*state, "1", '%', "1.5", "=modulo on floating-point number");
 }
 
-static void
-oversized_results_are_rejected_early(void **state)
+TEST(oversized_results_are_rejected_early)
 {
 	struct value v = number(*state, "1e30000"), w = VALUE_UNDEF;
 	unsigned squarings = 0;
@@ -130,8 +122,7 @@ oversized_results_are_rejected_early(void **state)
 	expect(*state, "1.5e-20000", '/', "1e20000", "=number too big");
 }
 
-static void
-large_result_round_trips_through_json(void **state)
+TEST(large_result_round_trips_through_json)
 {
 	struct value v = number(*state, "1e30000"), w;
 	struct buf text = { 0 };
@@ -145,8 +136,7 @@ large_result_round_trips_through_json(void **state)
 	buf_fini(&text);
 }
 
-static void
-rounding_follows_opa(void **state)
+TEST(rounding_follows_opa)
 {
 	static const char *const cases[][5] = { /* abs ceil floor round */
 		{ "-5", "5", "-5", "-5", "-5" },
@@ -183,8 +173,7 @@ rounding_follows_opa(void **state)
 }
 
 /* A result's digits must identify its float, so adding zero changes nothing. */
-static void
-adding_zero_preserves_float_result(void **state)
+TEST(adding_zero_preserves_float_result)
 {
 	struct value zero = number(*state, "0.0");
 	char x[VALUE_NUMBER_TEXT], y[VALUE_NUMBER_TEXT];
@@ -215,8 +204,7 @@ adding_zero_preserves_float_result(void **state)
 }
 
 /* A fold must equal applying the operation step by step. */
-static void
-folds_equal_their_steps(void **state)
+TEST(folds_equal_their_steps)
 {
 	static const char *const texts[] = { "1", "-3", "0", "2.0", "1e3",
 		"9223372036854775807", "-9223372036854775808",
@@ -242,8 +230,7 @@ folds_equal_their_steps(void **state)
 	}
 }
 
-static void
-fold_stops_at_digit_limit(void **state)
+TEST(fold_stops_at_digit_limit)
 {
 	static char text[VALUE_DIGITS_MAX / 2 + 2];
 	struct value numbers[2], v;
@@ -254,25 +241,4 @@ fold_stops_at_digit_limit(void **state)
 	    numbers, 2, &v, NULL), ERR_LIMIT);
 	assert_int_equal(value_integer_fold(*state, VALUE_ADD, value_int(1),
 	    numbers, 2, &v, NULL), OK);
-}
-
-#define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(integers_are_exact),
-		TEST(fractions_have_a_mantissa_of_64_bits),
-		TEST(the_exponent_form_starts_at_six_digits),
-		TEST(error_messages_match_opa),
-		TEST(oversized_results_are_rejected_early),
-		TEST(large_result_round_trips_through_json),
-		TEST(rounding_follows_opa),
-		TEST(adding_zero_preserves_float_result),
-		TEST(folds_equal_their_steps),
-		TEST(fold_stops_at_digit_limit),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

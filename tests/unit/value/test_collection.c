@@ -1,11 +1,6 @@
 /* Tests value ordering, sets, objects and cached extents against simple models. */
-#include <stdarg.h>
-#include <stddef.h>
-#include <setjmp.h>
-#include <stdint.h>
-#include <cmocka.h>
-
 #include "value/value.h"
+#include "unit/harness.h"
 
 static int
 setup(void **state)
@@ -20,6 +15,8 @@ teardown(void **state)
 	arena_free(*state);
 	return 0;
 }
+
+TEST_FIXTURE(setup, teardown);
 
 static struct value
 read_json(struct arena *arena, const char *text)
@@ -41,8 +38,7 @@ expect(struct value v, const char *text)
 	buf_fini(&out);
 }
 
-static void
-types_are_ordered_as_in_opa(void **state)
+TEST(types_are_ordered_as_in_opa)
 {
 	struct value one[] = { value_int(1) };
 	struct value ascending[] = {
@@ -66,8 +62,7 @@ types_are_ordered_as_in_opa(void **state)
 		}
 }
 
-static void
-sets_are_sorted_and_keep_first_duplicate(void **state)
+TEST(sets_are_sorted_and_keep_first_duplicate)
 {
 	struct value items[] = {
 		value_int(3), read_json(*state, "1.0"), value_int(1),
@@ -82,8 +77,7 @@ sets_are_sorted_and_keep_first_duplicate(void **state)
 }
 
 /* Covers inputs with many duplicates and with few. */
-static void
-large_sets_have_each_member_once(void **state)
+TEST(large_sets_have_each_member_once)
 {
 	static const unsigned sizes[] = { 50, 4901 };
 	enum { N = 5000 };
@@ -110,8 +104,7 @@ large_sets_have_each_member_once(void **state)
 	}
 }
 
-static void
-large_objects_sort_stably_and_the_last_value_wins(void **state)
+TEST(large_objects_sort_stably_and_the_last_value_wins)
 {
 	enum { N = 2000, KEYS = 300 };
 	struct value_pair *pairs = arena_array(*state, N, sizeof(*pairs));
@@ -173,8 +166,7 @@ random_key(struct arena *arena, struct rng *rng, int common, uint64_t odd)
 	return value_string(str_from(text, len));
 }
 
-static void
-strings_compare_bytewise(void **state)
+TEST(strings_compare_bytewise)
 {
 	struct rng rng;
 
@@ -190,8 +182,7 @@ strings_compare_bytewise(void **state)
 }
 
 /* Each key must appear exactly once, with its last value. */
-static void
-radix_sort_orders_and_deduplicates_keys(void **state)
+TEST(radix_sort_orders_and_deduplicates_keys)
 {
 	struct rng rng;
 
@@ -230,8 +221,7 @@ radix_sort_orders_and_deduplicates_keys(void **state)
 	}
 }
 
-static void
-strict_object_rejects_conflicting_keys(void **state)
+TEST(strict_object_rejects_conflicting_keys)
 {
 	struct value_pair same[] = {
 		{ value_int(1), value_int(2) },
@@ -249,8 +239,7 @@ strict_object_rejects_conflicting_keys(void **state)
 	expect(v, "{1: 2}");
 }
 
-static void
-get_follows_each_kind_of_collection(void **state)
+TEST(get_follows_each_kind_of_collection)
 {
 	static const char *const path[] = { "a", "b", NULL };
 	static const char *const wrong[] = { "a", "x", NULL };
@@ -265,8 +254,7 @@ get_follows_each_kind_of_collection(void **state)
 	assert_false(value_defined(value_path_c(v, wrong)));
 }
 
-static void
-merge_is_recursive_and_the_first_wins(void **state)
+TEST(merge_is_recursive_and_the_first_wins)
 {
 	struct value a = read_json(*state,
 	    "{\"a\":{\"x\":1,\"y\":2},\"b\":1,\"d\":{}}");
@@ -277,8 +265,7 @@ merge_is_recursive_and_the_first_wins(void **state)
 	    "\"z\": 4}, \"b\": 1, \"c\": 5, \"d\": {}}");
 }
 
-static void
-object_with_replaces_or_inserts(void **state)
+TEST(object_with_replaces_or_inserts)
 {
 	struct value v = read_json(*state, "{\"b\":1,\"d\":2}");
 
@@ -294,8 +281,7 @@ object_with_replaces_or_inserts(void **state)
 	    "{1: null}");
 }
 
-static void
-copy_outlives_source_arena(void **state)
+TEST(copy_outlives_source_arena)
 {
 	struct arena *other = arena_new();
 	struct value v = value_copy(*state,
@@ -306,8 +292,7 @@ copy_outlives_source_arena(void **state)
 }
 
 /* Without sharing, the size is the sum over all levels. */
-static void
-size_and_depth_cover_all_children(void **state)
+TEST(size_and_depth_cover_all_children)
 {
 	struct value v = read_json(*state, "[1, \"sixteen bytes...\", [[]], "
 	    "{\"a\": null}]");
@@ -319,8 +304,7 @@ size_and_depth_cover_all_children(void **state)
 	assert_int_equal(value_depth(value_array(NULL, 0)), 1);
 }
 
-static void
-size_is_upper_bound_and_saturates(void **state)
+TEST(size_is_upper_bound_and_saturates)
 {
 	struct value *pair, v = value_array(NULL, 0);
 	uint64_t exact = 1;
@@ -340,8 +324,7 @@ size_is_upper_bound_and_saturates(void **state)
 }
 
 /* Rounding must not inflate the size of a deep chain beyond usable limits. */
-static void
-size_of_deep_chain_stays_small(void **state)
+TEST(size_of_deep_chain_stays_small)
 {
 	struct value *item, v = value_int(1);
 
@@ -354,27 +337,7 @@ size_of_deep_chain_stays_small(void **state)
 	assert_in_range(value_total_size(v), 2001, 1 << 20);
 }
 
-static void
-deep_json_has_tight_extent(void **state)
-{
-	struct buf text = { 0 };
-	struct value v;
-
-	for (int i = 0; i < JSON_DEPTH_MAX; i++)
-		buf_add_c(&text, "[1,");
-	buf_add_c(&text, "0");
-	for (int i = 0; i < JSON_DEPTH_MAX; i++)
-		buf_add_byte(&text, ']');
-	v = read_json(*state, buf_cstr(&text));
-	assert_in_range(value_depth(v), JSON_DEPTH_MAX, JSON_DEPTH_MAX + 20);
-	assert_in_range(value_total_size(v), 2 * JSON_DEPTH_MAX,
-	    6 * JSON_DEPTH_MAX);
-	assert_true(value_eq(v, value_copy(*state, v)));
-	buf_fini(&text);
-}
-
-static void
-extended_array_has_extent_of_new_array(void **state)
+TEST(extended_array_has_extent_of_new_array)
 {
 	struct value items[700], array = value_array(NULL, 0);
 
@@ -390,29 +353,20 @@ extended_array_has_extent_of_new_array(void **state)
 	}
 }
 
-#define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
-
-int
-main(void)
+TEST(deep_json_has_tight_extent)
 {
-	const struct CMUnitTest tests[] = {
-		TEST(types_are_ordered_as_in_opa),
-		TEST(sets_are_sorted_and_keep_first_duplicate),
-		TEST(large_sets_have_each_member_once),
-		TEST(large_objects_sort_stably_and_the_last_value_wins),
-		TEST(strings_compare_bytewise),
-		TEST(radix_sort_orders_and_deduplicates_keys),
-		TEST(strict_object_rejects_conflicting_keys),
-		TEST(get_follows_each_kind_of_collection),
-		TEST(merge_is_recursive_and_the_first_wins),
-		TEST(object_with_replaces_or_inserts),
-		TEST(copy_outlives_source_arena),
-		TEST(size_and_depth_cover_all_children),
-		TEST(size_is_upper_bound_and_saturates),
-		TEST(size_of_deep_chain_stays_small),
-		TEST(extended_array_has_extent_of_new_array),
-		TEST(deep_json_has_tight_extent),
-	};
+	struct buf text = { 0 };
+	struct value v;
 
-	return cmocka_run_group_tests(tests, NULL, NULL);
+	for (int i = 0; i < JSON_DEPTH_MAX; i++)
+		buf_add_c(&text, "[1,");
+	buf_add_c(&text, "0");
+	for (int i = 0; i < JSON_DEPTH_MAX; i++)
+		buf_add_byte(&text, ']');
+	v = read_json(*state, buf_cstr(&text));
+	assert_in_range(value_depth(v), JSON_DEPTH_MAX, JSON_DEPTH_MAX + 20);
+	assert_in_range(value_total_size(v), 2 * JSON_DEPTH_MAX,
+	    6 * JSON_DEPTH_MAX);
+	assert_true(value_eq(v, value_copy(*state, v)));
+	buf_fini(&text);
 }

@@ -1,13 +1,8 @@
 /* Tests JSON parsing and encoding, and the formatting of Rego terms. */
-#include <stdarg.h>
-#include <stddef.h>
-#include <setjmp.h>
-#include <stdint.h>
-#include <cmocka.h>
-
 #include <stdio.h>
 
 #include "value/value.h"
+#include "unit/harness.h"
 
 static int
 setup(void **state)
@@ -22,6 +17,8 @@ teardown(void **state)
 	arena_free(*state);
 	return 0;
 }
+
+TEST_FIXTURE(setup, teardown);
 
 static struct value
 read_json(struct arena *arena, const char *text)
@@ -60,8 +57,7 @@ expect_error(struct arena *arena, const char *text, enum err e, unsigned row,
 	assert_true(diag.text[0] != '\0');
 }
 
-static void
-canonical_json_round_trips(void **state)
+TEST(canonical_json_round_trips)
 {
 	static const char *const texts[] = {
 		"null", "true", "false", "0", "-1", "1.0", "1e2", "0.10",
@@ -75,15 +71,13 @@ canonical_json_round_trips(void **state)
 		expect(*state, texts[i], JSON_COMPACT, texts[i]);
 }
 
-static void
-keys_are_sorted_and_the_last_duplicate_wins(void **state)
+TEST(keys_are_sorted_and_the_last_duplicate_wins)
 {
 	expect(*state, " { \"b\" : 1 ,\t\"a\":2,\r\n\"b\":3 } ", 0,
 	    "{\"a\":2,\"b\":3}");
 }
 
-static void
-escapes_are_decoded(void **state)
+TEST(escapes_are_decoded)
 {
 	struct value v = read_json(*state,
 	    "\"\\u0041\\u00e4\\ud83d\\ude00\\u0000\\/\\n\"");
@@ -92,8 +86,7 @@ escapes_are_decoded(void **state)
 	    STR("A\xc3\xa4\xf0\x9f\x98\x80\0/\n")));
 }
 
-static void
-invalid_unicode_becomes_replacement_character(void **state)
+TEST(invalid_unicode_becomes_replacement_character)
 {
 	expect(*state, "\"\\ud83d\"", 0, "\"\xef\xbf\xbd\"");
 	expect(*state, "\"\\ude00x\\ud83d\\n\"", 0,
@@ -104,8 +97,7 @@ invalid_unicode_becomes_replacement_character(void **state)
 	    "zz\\t\xef\xbf\xbd\"");
 }
 
-static void
-errors_have_row_and_column(void **state)
+TEST(errors_have_row_and_column)
 {
 	expect_error(*state, "", ERR_SYNTAX, 1, 1);
 	expect_error(*state, "\n [1,\n 2", ERR_SYNTAX, 3, 3);
@@ -113,8 +105,7 @@ errors_have_row_and_column(void **state)
 	expect_error(*state, "1 2", ERR_SYNTAX, 1, 3);
 }
 
-static void
-invalid_json_is_rejected(void **state)
+TEST(invalid_json_is_rejected)
 {
 	static const char *const texts[] = {
 		"tru", "nul", "[1,]", "{\"a\":1,}", "{a:1}", "{\"a\" 1}",
@@ -132,8 +123,7 @@ invalid_json_is_rejected(void **state)
 	}
 }
 
-static void
-embedded_nul_is_syntax_error(void **state)
+TEST(embedded_nul_is_syntax_error)
 {
 	struct value v;
 
@@ -143,8 +133,7 @@ embedded_nul_is_syntax_error(void **state)
 	    NULL), ERR_SYNTAX);
 }
 
-static void
-nesting_is_limited(void **state)
+TEST(nesting_is_limited)
 {
 	struct json_limits limits = { 100, 3 };
 	struct buf text = { 0 };
@@ -166,8 +155,7 @@ nesting_is_limited(void **state)
 	buf_fini(&text);
 }
 
-static void
-arena_budget_is_enforced(void **state)
+TEST(arena_budget_is_enforced)
 {
 	struct value v;
 
@@ -176,16 +164,14 @@ arena_budget_is_enforced(void **state)
 	    STR("[0,0,0,0,0,0,0,0,0,0,0,0,0,0]"), NULL, &v, NULL), ERR_LIMIT);
 }
 
-static void
-huge_exponents_are_rejected(void **state)
+TEST(huge_exponents_are_rejected)
 {
 	expect_error(*state, "[1e999999999]", ERR_SYNTAX, 1, 2);
 	expect_error(*state, "1e-99999999999999999999", ERR_SYNTAX, 1, 1);
 	expect(*state, "0e999999999", 0, "0e999999999");
 }
 
-static void
-html_and_separators_are_escaped_as_go_does(void **state)
+TEST(html_and_separators_are_escaped_as_go_does)
 {
 	expect(*state, "\"<&>\xe2\x80\xa8\xe2\x80\xa9\xe2\x80\xaa\x7f\"",
 	    JSON_COMPACT, "\"<&>\\u2028\\u2029\xe2\x80\xaa\x7f\"");
@@ -194,8 +180,7 @@ html_and_separators_are_escaped_as_go_does(void **state)
 }
 
 /* Covers every position in strings of every length. */
-static void
-single_special_byte_is_escaped(void **state)
+TEST(single_special_byte_is_escaped)
 {
 	enum { LENGTH_MAX = 40 };
 	static const char specials[] = "\"\\\n";
@@ -203,7 +188,6 @@ single_special_byte_is_escaped(void **state)
 	char text[LENGTH_MAX], expected[LENGTH_MAX + 8];
 	struct buf out = { 0 };
 
-	UNUSED(state);
 	for (int n = 1; n <= LENGTH_MAX; n++)
 		for (int at = 0; at < n; at++) {
 			memset(text, 'a', sizeof(text));
@@ -218,16 +202,14 @@ single_special_byte_is_escaped(void **state)
 	buf_fini(&out);
 }
 
-static void
-indentation_matches_go(void **state)
+TEST(indentation_matches_go)
 {
 	expect(*state, "{\"a\":[1,{}],\"b\":{\"c\":[]}}", JSON_INDENT,
 	    "{\n  \"a\": [\n    1,\n    {}\n  ],\n  \"b\": {\n"
 	    "    \"c\": []\n  }\n}");
 }
 
-static void
-sets_and_other_keys_become_json(void **state)
+TEST(sets_and_other_keys_become_json)
 {
 	struct value items[] = { value_int(2), value_int(1), value_int(2) };
 	struct value_pair pairs[] = {
@@ -252,8 +234,7 @@ sets_and_other_keys_become_json(void **state)
 	buf_fini(&out);
 }
 
-static void
-rego_terms_print_as_opa_prints_them(void **state)
+TEST(rego_terms_print_as_opa_prints_them)
 {
 	struct value v = read_json(*state,
 	    "{\"a\\u0007\\u007f\\u0080\\u200b\\n\\\"\": [1.0, null, true, {}, "
@@ -268,30 +249,4 @@ rego_terms_print_as_opa_prints_them(void **state)
 	value_to_rego(value_set_from(NULL, 0), &out);
 	assert_string_equal(buf_cstr(&out), "set()");
 	buf_fini(&out);
-}
-
-#define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(canonical_json_round_trips),
-		TEST(keys_are_sorted_and_the_last_duplicate_wins),
-		TEST(escapes_are_decoded),
-		TEST(invalid_unicode_becomes_replacement_character),
-		TEST(errors_have_row_and_column),
-		TEST(invalid_json_is_rejected),
-		TEST(embedded_nul_is_syntax_error),
-		TEST(nesting_is_limited),
-		TEST(arena_budget_is_enforced),
-		TEST(huge_exponents_are_rejected),
-		TEST(html_and_separators_are_escaped_as_go_does),
-		TEST(single_special_byte_is_escaped),
-		TEST(indentation_matches_go),
-		TEST(sets_and_other_keys_become_json),
-		TEST(rego_terms_print_as_opa_prints_them),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,12 +1,7 @@
 /* Differential test of the SIMD JSON scanners against their portable variants. */
-#include <stdarg.h>
-#include <stddef.h>
-#include <setjmp.h>
-#include <stdint.h>
-#include <cmocka.h>
-
 #include "base/base.h"
 #include "value/json_scan.h"
+#include "unit/harness.h"
 
 enum { TEXTS = 200000, LEN_MAX = 70 };
 
@@ -26,13 +21,11 @@ random_text(struct rng *rng, const char *kind, char text[LEN_MAX + JSON_PAD])
 	return text;
 }
 
-static void
-string_scanners_agree(void **state)
+TEST(string_scanners_agree)
 {
 	char text[LEN_MAX + JSON_PAD];
 	struct rng rng;
 
-	UNUSED(state);
 	rng_seed(&rng, 1);
 	for (int i = 0; i < TEXTS; i++) {
 		char *p = random_text(&rng, "abcxyz !#[]^_~09", text);
@@ -43,13 +36,11 @@ string_scanners_agree(void **state)
 	}
 }
 
-static void
-white_space_scanners_agree(void **state)
+TEST(white_space_scanners_agree)
 {
 	char text[LEN_MAX + JSON_PAD];
 	struct rng rng;
 
-	UNUSED(state);
 	rng_seed(&rng, 2);
 	for (int i = 0; i < TEXTS; i++) {
 		char *p = random_text(&rng, "    \n\r\t", text);
@@ -58,13 +49,11 @@ white_space_scanners_agree(void **state)
 	}
 }
 
-static void
-digit_scanners_agree(void **state)
+TEST(digit_scanners_agree)
 {
 	char text[LEN_MAX + JSON_PAD];
 	struct rng rng;
 
-	UNUSED(state);
 	rng_seed(&rng, 3);
 	for (int i = 0; i < TEXTS; i++) {
 		char *p = random_text(&rng, "0123456789", text);
@@ -76,10 +65,8 @@ digit_scanners_agree(void **state)
 	}
 }
 
-static void
-special_bytes_are_detected_at_any_offset(void **state)
+TEST(special_bytes_are_detected_at_any_offset)
 {
-	UNUSED(state);
 	for (unsigned at = 0; at < 16; at++) {
 		for (unsigned c = 0; c < 256; c++) {
 			char text[16 + JSON_PAD] = "aaaaaaaaaaaaaaaa";
@@ -99,10 +86,8 @@ special_bytes_are_detected_at_any_offset(void **state)
 	}
 }
 
-static void
-prefix_comparison_ignores_later_bytes(void **state)
+TEST(prefix_comparison_ignores_later_bytes)
 {
-	UNUSED(state);
 	for (unsigned len = 1; len <= JSON_SAME; len++) {
 		for (unsigned at = 0; at < JSON_SAME; at++) {
 			uint32_t bits = UINT32_MAX >> (JSON_SAME - len);
@@ -114,19 +99,4 @@ prefix_comparison_ignores_later_bytes(void **state)
 			    at >= len);
 		}
 	}
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(string_scanners_agree),
-		cmocka_unit_test(white_space_scanners_agree),
-		cmocka_unit_test(digit_scanners_agree),
-		cmocka_unit_test(special_bytes_are_detected_at_any_offset),
-		cmocka_unit_test(
-		    prefix_comparison_ignores_later_bytes),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,12 +1,7 @@
 /* Tests that the JSON shape cache never affects parse results. */
-#include <stdarg.h>
-#include <stddef.h>
-#include <setjmp.h>
-#include <stdint.h>
-#include <cmocka.h>
-
 #include "random_json.h"
 #include "value/json_shape_cache.h"
+#include "unit/harness.h"
 
 enum { TEXTS = 4000 };
 
@@ -42,14 +37,12 @@ expect_same(struct value v, struct value expected)
 }
 
 /* With many distinct keys, the cache fills and is flushed in mid-document. */
-static void
-result_is_independent_of_cache_state(void **state)
+TEST(result_is_independent_of_cache_state)
 {
 	static const unsigned names[] = { 2, 6, 1000 };
 	struct json_generator d = { .arena = arena_new() };
 	struct arena *used = arena_new();
 
-	UNUSED(state);
 	rng_seed(&d.rng, 1);
 	for (size_t i = 0; i < TEXTS * ARRAY_LEN(names); i++) {
 		struct arena *fresh = arena_new();
@@ -69,12 +62,10 @@ result_is_independent_of_cache_state(void **state)
 	buf_fini(&d.text);
 }
 
-static void
-shape_is_cached_once(void **state)
+TEST(shape_is_cached_once)
 {
 	struct arena *arena = arena_new();
 
-	UNUSED(state);
 	read_text(arena, STR("{\"first\":0}"));
 	assert_int_equal(get_shapes(arena)->n, 0);
 	read_text(arena, STR("[{\"b\":1,\"a\":2},{\"b\":3,\"c\":4}]"));
@@ -88,15 +79,13 @@ shape_is_cached_once(void **state)
 
 /* After the flush, another key reuses the step of "z" and must not inherit its
  * successor. */
-static void
-flush_inside_object_is_safe(void **state)
+TEST(flush_inside_object_is_safe)
 {
 	struct arena *arena = arena_new();
 	const struct shape_step *first = get_shapes(arena)->steps;
 	struct buf text = { 0 };
 	struct value v;
 
-	UNUSED(state);
 	buf_add_c(&text, "{\"z\":[");
 	for (int i = 0; i < SHAPE_STEPS / 2 + SHAPE_MISSES + 10; i++)
 		buf_printf(&text, "{\"%d\":0},", i);
@@ -109,17 +98,4 @@ flush_inside_object_is_safe(void **state)
 	assert_true(value_eq(v.pairs[1].key, value_string_c("y")));
 	buf_fini(&text);
 	arena_free(arena);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(
-		    result_is_independent_of_cache_state),
-		cmocka_unit_test(shape_is_cached_once),
-		cmocka_unit_test(flush_inside_object_is_safe),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,14 +1,9 @@
 /* Tests MessagePack round trips, canonical encoding and rejection of malicious
  * input. */
-#include <stdarg.h>
-#include <stddef.h>
-#include <setjmp.h>
-#include <stdint.h>
-#include <cmocka.h>
-
 #include <stdio.h>
 
 #include "value/value.h"
+#include "unit/harness.h"
 
 static int
 setup(void **state)
@@ -23,6 +18,8 @@ teardown(void **state)
 	arena_free(*state);
 	return 0;
 }
+
+TEST_FIXTURE(setup, teardown);
 
 /* Decodes with the default limits. */
 static enum err
@@ -83,8 +80,7 @@ random_value(struct arena *arena, struct rng *rng, unsigned depth)
 	return value_object_from((struct value_pair *)(void *)items, n);
 }
 
-static void
-random_values_round_trip(void **state)
+TEST(random_values_round_trip)
 {
 	struct buf first = { 0 }, second = { 0 };
 	struct rng rng;
@@ -115,8 +111,7 @@ random_values_round_trip(void **state)
 
 /* Encoded bytes are hashed, signed and logged, so they must never change. The
  * golden digest also depends on random_value(). */
-static void
-encoding_matches_golden_digest(void **state)
+TEST(encoding_matches_golden_digest)
 {
 	static const char golden[] =
 	    "3e4733538a83802041ce2d15a9586f42d7a38c61104bd7a7819c78b78ccf90b1";
@@ -155,8 +150,7 @@ make_with_length(struct arena *arena, enum value_tag tag, size_t n)
 	}
 }
 
-static void
-lengths_use_shortest_prefix(void **state)
+TEST(lengths_use_shortest_prefix)
 {
 #define HEAD(text) { text, sizeof(text) - 1 }
 	static const struct {
@@ -204,8 +198,7 @@ lengths_use_shortest_prefix(void **state)
 	}
 }
 
-static void
-encoding_ignores_insertion_order(void **state)
+TEST(encoding_ignores_insertion_order)
 {
 	enum { N = 40, ROUNDS = 20 };
 	struct buf first = { 0 }, other = { 0 };
@@ -236,8 +229,7 @@ encoding_ignores_insertion_order(void **state)
 	buf_fini(&other);
 }
 
-static void
-integers_take_their_shortest_form(void **state)
+TEST(integers_take_their_shortest_form)
 {
 	static const struct {
 		int64_t i;
@@ -267,8 +259,7 @@ integers_take_their_shortest_form(void **state)
 	}
 }
 
-static void
-long_strings_and_arrays_round_trip(void **state)
+TEST(long_strings_and_arrays_round_trip)
 {
 	static const size_t lengths[] = { 0, 15, 16, 31, 32, 255, 256, 65535,
 	    65536 };
@@ -307,8 +298,7 @@ assert_text(struct value v, const char *expected)
 }
 
 /* The stored bytes must not depend on a number's internal representation. */
-static void
-a_fraction_is_written_as_its_text(void **state)
+TEST(a_fraction_is_written_as_its_text)
 {
 	static const char *const texts[] = { "0.410", "-12.5", "1.0", "-0.0",
 		"1e3", "0.33333333333333333334" };
@@ -341,8 +331,7 @@ a_fraction_is_written_as_its_text(void **state)
 	buf_fini(&expected);
 }
 
-static void
-native_floats_and_uint64_are_decoded(void **state)
+TEST(native_floats_and_uint64_are_decoded)
 {
 	struct value v;
 
@@ -359,8 +348,7 @@ native_floats_and_uint64_are_decoded(void **state)
 	assert_int_equal(v.i, -2);
 }
 
-static void
-malformed_input_is_rejected(void **state)
+TEST(malformed_input_is_rejected)
 {
 	static const struct str cases[] = {
 		{ "", 0 }, { "\x92\x01", 2 }, /* truncated */
@@ -395,8 +383,7 @@ malformed_input_is_rejected(void **state)
 	}
 }
 
-static void
-limits_are_enforced(void **state)
+TEST(limits_are_enforced)
 {
 	struct msgpack_limits limits = { 10, 2, 4 };
 	struct buf deep = { 0 };
@@ -417,8 +404,7 @@ limits_are_enforced(void **state)
 	buf_fini(&deep);
 }
 
-static void
-directly_nested_set_payloads_are_rejected(void **state)
+TEST(directly_nested_set_payloads_are_rejected)
 {
 	enum { LEVELS = 300000, HEAD = 6 };
 	struct buf deep = { 0 };
@@ -437,8 +423,7 @@ directly_nested_set_payloads_are_rejected(void **state)
 }
 
 /* msgpack-c's prebuilt library would support only 32 levels. */
-static void
-values_nest_as_deep_as_the_limit(void **state)
+TEST(values_nest_as_deep_as_the_limit)
 {
 	static const enum value_tag tags[] = { VALUE_ARRAY, VALUE_SET };
 
@@ -464,8 +449,7 @@ values_nest_as_deep_as_the_limit(void **state)
 }
 
 /* Each of the nested arrays alone claims fewer elements than there are bytes. */
-static void
-nested_counts_cannot_multiply_memory(void **state)
+TEST(nested_counts_cannot_multiply_memory)
 {
 	struct buf bytes = { 0 };
 	struct value v;
@@ -479,8 +463,7 @@ nested_counts_cannot_multiply_memory(void **state)
 	buf_fini(&bytes);
 }
 
-static void
-error_inside_a_set_gives_its_offset(void **state)
+TEST(error_inside_a_set_gives_its_offset)
 {
 	struct diag diag = { 0 };
 	struct value v;
@@ -488,29 +471,4 @@ error_inside_a_set_gives_its_offset(void **state)
 	assert_int_equal(decode(*state, STR("\x91\xd6\x01\x93\x01\xc1\x02"), &v,
 	    &diag), ERR_SYNTAX);
 	assert_non_null(strstr(diag.text, "byte 5:"));
-}
-
-#define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(random_values_round_trip),
-		TEST(encoding_matches_golden_digest),
-		TEST(lengths_use_shortest_prefix),
-		TEST(encoding_ignores_insertion_order),
-		TEST(integers_take_their_shortest_form),
-		TEST(long_strings_and_arrays_round_trip),
-		TEST(a_fraction_is_written_as_its_text),
-		TEST(native_floats_and_uint64_are_decoded),
-		TEST(malformed_input_is_rejected),
-		TEST(limits_are_enforced),
-		TEST(directly_nested_set_payloads_are_rejected),
-		TEST(values_nest_as_deep_as_the_limit),
-		TEST(nested_counts_cannot_multiply_memory),
-		TEST(error_inside_a_set_gives_its_offset),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

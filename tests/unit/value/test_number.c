@@ -1,10 +1,4 @@
 /* Tests number parsing, exact comparison and conversion. */
-#include <stdarg.h>
-#include <stddef.h>
-#include <setjmp.h>
-#include <stdint.h>
-#include <cmocka.h>
-
 #include <float.h>
 #include <math.h>
 #include <stdio.h>
@@ -12,6 +6,7 @@
 
 #include "value/duration.h"
 #include "value/value.h"
+#include "unit/harness.h"
 
 static int
 setup(void **state)
@@ -27,6 +22,8 @@ teardown(void **state)
 	return 0;
 }
 
+TEST_FIXTURE(setup, teardown);
+
 static struct value
 number(struct arena *arena, const char *text)
 {
@@ -38,8 +35,7 @@ number(struct arena *arena, const char *text)
 	return v;
 }
 
-static void
-numbers_are_ordered_exactly(void **state)
+TEST(numbers_are_ordered_exactly)
 {
 	/* Rows are in ascending order, and the numbers in a row are equal. */
 	static const char *const lines[][4] = {
@@ -76,8 +72,7 @@ numbers_are_ordered_exactly(void **state)
 			}
 }
 
-static void
-only_canonical_integers_are_int64(void **state)
+TEST(only_canonical_integers_are_int64)
 {
 	assert_int_equal(number(*state, "-9223372036854775808").tag, VALUE_INT);
 	assert_int_equal(number(*state, "9223372036854775807").tag, VALUE_INT);
@@ -90,8 +85,7 @@ only_canonical_integers_are_int64(void **state)
 	assert_true(value_is_integral(number(*state, "10e-1")));
 }
 
-static void
-invalid_numbers_are_rejected(void **state)
+TEST(invalid_numbers_are_rejected)
 {
 	static const struct {
 		const char *text;
@@ -120,8 +114,7 @@ invalid_numbers_are_rejected(void **state)
 	}
 }
 
-static void
-integral_numbers_convert_to_int64(void **state)
+TEST(integral_numbers_convert_to_int64)
 {
 	int64_t i = 0;
 
@@ -136,8 +129,7 @@ integral_numbers_convert_to_int64(void **state)
 	assert_false(value_to_int64(value_string_c("1"), &i));
 }
 
-static void
-doubles_round_trip(void **state)
+TEST(doubles_round_trip)
 {
 	static const double doubles[] = {
 		0, 1, -1.5, 0.1, 1.0 / 3, 1e15, 1e22, 123456789012345680.0,
@@ -167,8 +159,7 @@ shortest_text(double d, char text[64])
 		snprintf(text, 64, "%.0f", d);
 }
 
-static void
-doubles_have_their_shortest_text(void **state)
+TEST(doubles_have_their_shortest_text)
 {
 	char scratch[VALUE_NUMBER_TEXT], text[64];
 	struct rng rng;
@@ -194,8 +185,7 @@ doubles_have_their_shortest_text(void **state)
 	}
 }
 
-static void
-unsigned_numbers_past_int64_are_text(void **state)
+TEST(unsigned_numbers_past_int64_are_text)
 {
 	char scratch[VALUE_NUMBER_TEXT];
 
@@ -206,12 +196,10 @@ unsigned_numbers_past_int64_are_text(void **state)
 	    "-9223372036854775808"));
 }
 
-static void
-integers_of_each_length_are_written(void **state)
+TEST(integers_of_each_length_are_written)
 {
 	char scratch[VALUE_NUMBER_TEXT], text[VALUE_NUMBER_TEXT];
 
-	UNUSED(state);
 	for (int64_t unit = 1; unit <= INT64_MAX / 10; unit *= 10)
 		for (int64_t i = unit * 10 - 1; i <= unit * 10; i++) {
 			snprintf(text, sizeof(text), "%lld", (long long)i);
@@ -225,8 +213,7 @@ integers_of_each_length_are_written(void **state)
 		}
 }
 
-static void
-durations_need_a_unit_and_are_written_exactly(void **state)
+TEST(durations_need_a_unit_and_are_written_exactly)
 {
 	static const char *const cases[][2] = {
 		{ "0", "0s" }, { "\"0\"", "0s" }, { "\"4.1s\"", "4100ms" }, { "\"1m30s\"", "90s" },
@@ -248,24 +235,4 @@ durations_need_a_unit_and_are_written_exactly(void **state)
 		else
 			assert_string_equal(diag.text, cases[i][1]);
 	}
-}
-
-#define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(numbers_are_ordered_exactly),
-		TEST(only_canonical_integers_are_int64),
-		TEST(invalid_numbers_are_rejected),
-		TEST(integral_numbers_convert_to_int64),
-		TEST(doubles_round_trip),
-		TEST(doubles_have_their_shortest_text),
-		TEST(unsigned_numbers_past_int64_are_text),
-		TEST(integers_of_each_length_are_written),
-		TEST(durations_need_a_unit_and_are_written_exactly),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,12 +1,7 @@
 /* Differential test of projected JSON decoding against full decoding. */
-#include <stdarg.h>
-#include <stddef.h>
-#include <setjmp.h>
-#include <stdint.h>
-#include <cmocka.h>
-
 #include "random_json.h"
 #include "reference_projection.h"
+#include "unit/harness.h"
 
 enum { TEXTS = 6000, TREES = 20, NAMES = 5, TREE_DEPTH = 3 };
 
@@ -74,6 +69,8 @@ teardown(void **state)
 	return 0;
 }
 
+TEST_GROUP_FIXTURE(setup, teardown);
+
 static void
 expect_same(struct value v, struct value expected)
 {
@@ -92,8 +89,7 @@ expect_same_diag(const struct diag *a, const struct diag *b)
 }
 
 /* One arena is reused, so its shape cache mixes different projections. */
-static void
-result_contains_exactly_the_projection(void **state)
+TEST(result_contains_exactly_the_projection)
 {
 	struct fixture *f = *state;
 
@@ -131,8 +127,7 @@ corrupt(struct rng *rng, struct buf *text)
 		text->data[at] = marks[rng_below(rng, sizeof(marks))];
 }
 
-static void
-errors_match_full_decoder(void **state)
+TEST(errors_match_full_decoder)
 {
 	struct fixture *f = *state;
 	int rejected = 0;
@@ -157,8 +152,7 @@ errors_match_full_decoder(void **state)
 	assert_in_range(rejected, TEXTS, 4 * TEXTS - TEXTS / 10);
 }
 
-static void
-unusual_input_falls_back_to_full_decoder(void **state)
+TEST(unusual_input_falls_back_to_full_decoder)
 {
 	struct fixture *f = *state;
 	const struct projection *none = projection_new(f->tree_arena, NULL, 0,
@@ -178,16 +172,4 @@ unusual_input_falls_back_to_full_decoder(void **state)
 			     none, &v, NULL, NULL),
 	    OK);
 	buf_fini(&deep);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(result_contains_exactly_the_projection),
-		cmocka_unit_test(errors_match_full_decoder),
-		cmocka_unit_test(unusual_input_falls_back_to_full_decoder),
-	};
-
-	return cmocka_run_group_tests(tests, setup, teardown);
 }

@@ -1,14 +1,9 @@
 /* Differential test: inline numbers and software floats must give the results
  * of the text and MPFR path. */
-#include <stdarg.h>
-#include <stddef.h>
-#include <setjmp.h>
-#include <stdint.h>
-#include <cmocka.h>
-
 #include <stdio.h>
 
 #include "value/number.h"
+#include "unit/harness.h"
 
 enum { PAIRS = 200000, TEXT = 64 };
 
@@ -123,13 +118,11 @@ sign(int c)
 	return (c > 0) - (c < 0);
 }
 
-static void
-inline_number_equals_text_form(void **state)
+TEST(inline_number_equals_text_form)
 {
 	struct arena *arena = arena_new();
 	struct rng rng;
 
-	UNUSED(state);
 	rng_seed(&rng, 19);
 	for (size_t i = 0; i < PAIRS; i++) {
 		struct pair a = random_pair(arena, &rng),
@@ -146,14 +139,12 @@ inline_number_equals_text_form(void **state)
 	arena_free(arena);
 }
 
-static void
-fast_arithmetic_matches_mpfr(void **state)
+TEST(fast_arithmetic_matches_mpfr)
 {
 	struct arena *arena = arena_new();
 	struct rng rng;
 	size_t fast = 0;
 
-	UNUSED(state);
 	rng_seed(&rng, 20);
 	for (size_t i = 0; i < PAIRS; i++) {
 		struct pair a = random_pair(arena, &rng),
@@ -187,13 +178,11 @@ fast_arithmetic_matches_mpfr(void **state)
 	arena_free(arena);
 }
 
-static void
-fast_rounding_matches_mpfr(void **state)
+TEST(fast_rounding_matches_mpfr)
 {
 	struct arena *arena = arena_new();
 	struct rng rng;
 
-	UNUSED(state);
 	rng_seed(&rng, 21);
 	for (size_t i = 0; i < PAIRS; i++) {
 		struct pair a = random_pair(arena, &rng);
@@ -212,13 +201,11 @@ fast_rounding_matches_mpfr(void **state)
 	arena_free(arena);
 }
 
-static void
-fast_fold_matches_mpfr(void **state)
+TEST(fast_fold_matches_mpfr)
 {
 	struct arena *arena = arena_new();
 	struct rng rng;
 
-	UNUSED(state);
 	rng_seed(&rng, 22);
 	for (size_t i = 0; i < PAIRS / 10; i++) {
 		struct value compact[5], textual[5], x, y;
@@ -241,17 +228,4 @@ fast_fold_matches_mpfr(void **state)
 			arena_reset(arena);
 	}
 	arena_free(arena);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(inline_number_equals_text_form),
-		cmocka_unit_test(fast_arithmetic_matches_mpfr),
-		cmocka_unit_test(fast_rounding_matches_mpfr),
-		cmocka_unit_test(fast_fold_matches_mpfr),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,12 +1,6 @@
 /* Tests when a target that differs from its desired replica count is scaled again. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "agent/actuator/drift.h"
+#include "unit/harness.h"
 
 enum { PROGRESS_S = 120 };
 
@@ -28,10 +22,8 @@ begin(bool converged, int64_t at_s)
 	drift_reset(&drift, converged, at_s * NS_PER_S);
 }
 
-static void
-converging_target_gets_time_for_each_step(void **state)
+TEST(converging_target_gets_time_for_each_step)
 {
-	UNUSED(state);
 	drift = (struct drift){ 0 };
 	begin(false, 0);
 	assert_false(observe(2, 5));
@@ -42,10 +34,8 @@ converging_target_gets_time_for_each_step(void **state)
 	assert_true(observe(3, 244));
 }
 
-static void
-drifted_target_is_corrected_after_grace(void **state)
+TEST(drifted_target_is_corrected_after_grace)
 {
-	UNUSED(state);
 	drift = (struct drift){ 0 };
 	begin(false, 0);
 	assert_false(observe(6, 5));
@@ -60,12 +50,10 @@ drifted_target_is_corrected_after_grace(void **state)
 	assert_true(observe(9, 16));
 }
 
-static void
-ineffective_corrections_back_off(void **state)
+TEST(ineffective_corrections_back_off)
 {
 	int64_t now = 0, waits[10];
 
-	UNUSED(state);
 	drift = (struct drift){ 0 };
 	for (unsigned i = 0; i < ARRAY_LEN(waits); i++) {
 		int64_t from = now;
@@ -86,16 +74,4 @@ ineffective_corrections_back_off(void **state)
 	assert_false(observe(6, now + PROGRESS_S));
 	assert_false(observe(2, now + PROGRESS_S + 1));
 	assert_true(observe(2, now + PROGRESS_S + 16));
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(converging_target_gets_time_for_each_step),
-		cmocka_unit_test(drifted_target_is_corrected_after_grace),
-		cmocka_unit_test(ineffective_corrections_back_off),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,15 +1,10 @@
 /* Tests the execution of external commands with real processes. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <sys/wait.h>
 
 #include "agent/actuator/exec_hook.h"
+#include "unit/harness.h"
 
 struct captured {
 	unsigned calls;
@@ -68,25 +63,21 @@ captured_fini(struct captured *captured)
 	buf_fini(&captured->errors);
 }
 
-static void
-input_goes_in_and_output_comes_out(void **state)
+TEST(input_goes_in_and_output_comes_out)
 {
 	struct captured captured = run("cat; echo bad >&2",
 	    STR("{\"replicas\":3}"), 0);
 
-	UNUSED(state);
 	assert_int_equal(captured.e, OK);
 	assert_string_equal(buf_cstr(&captured.output), "{\"replicas\":3}");
 	assert_string_equal(buf_cstr(&captured.errors), "bad\n");
 	captured_fini(&captured);
 }
 
-static void
-an_exit_status_is_reported(void **state)
+TEST(an_exit_status_is_reported)
 {
 	struct captured captured = run("exit 7", STR(""), 0);
 
-	UNUSED(state);
 	assert_int_equal(captured.e, ERR_REFUSED);
 	assert_int_equal(captured.status, 7);
 	captured_fini(&captured);
@@ -97,61 +88,51 @@ an_exit_status_is_reported(void **state)
 	captured_fini(&captured);
 }
 
-static void
-a_program_that_hangs_is_killed_with_its_children(void **state)
+TEST(a_program_that_hangs_is_killed_with_its_children)
 {
 	struct captured captured = run("sleep 60 & sleep 60", STR(""), 100);
 
-	UNUSED(state);
 	assert_int_equal(captured.e, ERR_TIMEOUT);
 	assert_int_equal(captured.signal, SIGKILL);
 	captured_fini(&captured);
 }
 
-static void
-a_grandchild_does_not_hold_the_run_open(void **state)
+TEST(a_grandchild_does_not_hold_the_run_open)
 {
 	struct captured captured = run("sleep 5 & echo done", STR(""), 0);
 
-	UNUSED(state);
 	assert_int_equal(captured.e, OK);
 	assert_string_equal(buf_cstr(&captured.output), "done\n");
 	captured_fini(&captured);
 }
 
-static void
-only_the_end_of_the_errors_is_kept(void **state)
+TEST(only_the_end_of_the_errors_is_kept)
 {
 	struct captured captured = run("i=0; while [ $i -lt 2000 ]; do "
 	    "echo line $i >&2; i=$((i + 1)); done", STR(""), 0);
 
-	UNUSED(state);
 	assert_int_equal(captured.errors.len, HOOK_ERRORS_MAX);
 	assert_non_null(strstr(buf_cstr(&captured.errors), "line 1999\n"));
 	captured_fini(&captured);
 }
 
-static void
-endless_output_ends_the_run(void **state)
+TEST(endless_output_ends_the_run)
 {
 	struct captured captured =
 	    run("while :; do echo aaaaaaaaaaaaaaaaaaaaaaaaaaaa; "
 		"done",
 		STR(""), 0);
 
-	UNUSED(state);
 	assert_int_equal(captured.e, ERR_LIMIT);
 	assert_true(captured.output.len <= HOOK_OUTPUT_MAX);
 	captured_fini(&captured);
 }
 
-static void
-unread_input_does_not_block(void **state)
+TEST(unread_input_does_not_block)
 {
 	struct buf input = { 0 };
 	struct captured captured;
 
-	UNUSED(state);
 	buf_reserve(&input, HOOK_INPUT_MAX);
 	memset(input.data, 'x', HOOK_INPUT_MAX);
 	input.len = HOOK_INPUT_MAX;
@@ -163,8 +144,7 @@ unread_input_does_not_block(void **state)
 
 /* The input must be complete at the start, because the agent may die before it
  * could write more. */
-static void
-input_is_complete_before_start(void **state)
+TEST(input_is_complete_before_start)
 {
 	struct buf input = { 0 };
 	char sh[] = "/bin/sh", c[] = "-c", script[] = "wc -c";
@@ -177,7 +157,6 @@ input_is_complete_before_start(void **state)
 	siginfo_t info;
 	uv_loop_t loop;
 
-	UNUSED(state);
 	buf_reserve(&input, HOOK_INPUT_MAX);
 	memset(input.data, 'x', HOOK_INPUT_MAX);
 	input.len = HOOK_INPUT_MAX;
@@ -195,23 +174,19 @@ input_is_complete_before_start(void **state)
 	captured_fini(&captured);
 }
 
-static void
-input_is_read_only(void **state)
+TEST(input_is_read_only)
 {
 	struct captured captured = run("echo no >&0 || cat", STR("whole\n"), 0);
 
-	UNUSED(state);
 	assert_string_equal(buf_cstr(&captured.output), "whole\n");
 	captured_fini(&captured);
 }
 
-static void
-command_does_not_start_after_deadline(void **state)
+TEST(command_does_not_start_after_deadline)
 {
 	struct captured captured = run_until("echo ran", STR(""), 0,
 	    clock_boot_ns() - 1);
 
-	UNUSED(state);
 	assert_int_equal(captured.e, ERR_CANCELLED);
 	assert_int_equal(captured.output.len, 0);
 	captured_fini(&captured);
@@ -226,8 +201,7 @@ command_does_not_start_after_deadline(void **state)
 	captured_fini(&captured);
 }
 
-static void
-missing_program_fails_synchronously(void **state)
+TEST(missing_program_fails_synchronously)
 {
 	char name[] = "/no/such/program";
 	char *argv[] = { name, NULL };
@@ -238,7 +212,6 @@ missing_program_fails_synchronously(void **state)
 	struct diag diag = { 0 };
 	uv_loop_t loop;
 
-	UNUSED(state);
 	assert_int_equal(uv_loop_init(&loop), 0);
 	assert_int_equal(hook_run(&loop, &config, &hook, &diag), ERR_IO);
 	assert_non_null(strstr(diag.text, "/no/such/program"));
@@ -250,22 +223,7 @@ missing_program_fails_synchronously(void **state)
 int
 main(void)
 {
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(input_goes_in_and_output_comes_out),
-		cmocka_unit_test(an_exit_status_is_reported),
-		cmocka_unit_test(
-		    a_program_that_hangs_is_killed_with_its_children),
-		cmocka_unit_test(a_grandchild_does_not_hold_the_run_open),
-		cmocka_unit_test(only_the_end_of_the_errors_is_kept),
-		cmocka_unit_test(endless_output_ends_the_run),
-		cmocka_unit_test(unread_input_does_not_block),
-		cmocka_unit_test(input_is_complete_before_start),
-		cmocka_unit_test(input_is_read_only),
-		cmocka_unit_test(command_does_not_start_after_deadline),
-		cmocka_unit_test(missing_program_fails_synchronously),
-	};
-
 	/* Ignore SIGPIPE, as the agent does. */
 	IGNORE_RESULT(signal(SIGPIPE, SIG_IGN));
-	return cmocka_run_group_tests(tests, NULL, NULL);
+	return harness_run();
 }

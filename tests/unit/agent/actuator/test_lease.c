@@ -3,13 +3,11 @@
 
 #include <unistd.h>
 
-static void
-named_agent_needs_a_confirmed_lease(void **state)
+TEST(named_agent_needs_a_confirmed_lease)
 {
 	struct fixture fixture;
 	struct value items[16];
 
-	UNUSED(state);
 	begin(&fixture, "true");
 	publish(&fixture, 4, 7, "");
 	assert_true(actuator_has_new_claims(fixture.actuator));
@@ -48,14 +46,12 @@ begin_without_lease(struct fixture *fixture)
 	publish(fixture, 4, 7, "");
 }
 
-static void
-size_set_without_lease_starts_a_takeover(void **state)
+TEST(size_set_without_lease_starts_a_takeover)
 {
 	struct fixture fixture;
 	struct value items[16];
 	uint64_t first, id;
 
-	UNUSED(state);
 	begin_without_lease(&fixture);
 	first = wire_u64_or(observe_counts(&fixture, 3, 7), "takeover", 0);
 	assert_int_not_equal(first, 0);
@@ -73,12 +69,10 @@ size_set_without_lease_starts_a_takeover(void **state)
 	fixture_stop(&fixture);
 }
 
-static void
-unchanged_size_and_lost_replicas_need_no_takeover(void **state)
+TEST(unchanged_size_and_lost_replicas_need_no_takeover)
 {
 	struct fixture fixture;
 
-	UNUSED(state);
 	begin_without_lease(&fixture);
 	assert_false(value_defined(wire_get(observe_counts(&fixture, 7, 7), "takeover")));
 	assert_false(value_defined(wire_get(observe_counts(&fixture, ACTUATOR_READY_UNKNOWN, 0),
@@ -93,13 +87,11 @@ unchanged_size_and_lost_replicas_need_no_takeover(void **state)
 	fixture_stop(&fixture);
 }
 
-static void
-count_raised_under_the_lease_starts_a_takeover(void **state)
+TEST(count_raised_under_the_lease_starts_a_takeover)
 {
 	struct fixture fixture;
 	uint64_t id;
 
-	UNUSED(state);
 	begin(&fixture, "true");
 	decide(&fixture, 4, 7, "");
 	fixture_run_until(&fixture, has_applied);
@@ -111,13 +103,11 @@ count_raised_under_the_lease_starts_a_takeover(void **state)
 	fixture_stop(&fixture);
 }
 
-static void
-gained_lease_waits_for_an_observation(void **state)
+TEST(gained_lease_waits_for_an_observation)
 {
 	struct fixture fixture;
 	struct value items[16];
 
-	UNUSED(state);
 	begin_without_lease(&fixture);
 	fixture.config.observe_command = shell(&fixture, observe_argv,
 	    "echo '{\"replicas\":15}'");
@@ -134,12 +124,10 @@ is_settled(struct fixture *fixture)
 	return actuator_settled_revision(fixture->actuator) == 5;
 }
 
-static void
-former_holder_settles_when_its_run_has_ended(void **state)
+TEST(former_holder_settles_when_its_run_has_ended)
 {
 	struct fixture fixture;
 
-	UNUSED(state);
 	begin(&fixture, "while [ -e $0/runs ]; do sleep 0.05; done");
 	decide(&fixture, 4, 7, "");
 	wanted = 1;
@@ -155,13 +143,11 @@ former_holder_settles_when_its_run_has_ended(void **state)
 	fixture_stop(&fixture);
 }
 
-static void
-claims_beyond_one_message_take_turns(void **state)
+TEST(claims_beyond_one_message_take_turns)
 {
 	struct buf rows = { 0 };
 	struct fixture fixture;
 
-	UNUSED(state);
 	fixture_start(&fixture, 0);
 	fixture_open(&fixture);
 	for (int i = 0; i < WIRE_LEASES_MAX + 3; i++)
@@ -177,20 +163,4 @@ claims_beyond_one_message_take_turns(void **state)
 	assert_int_equal(actuator_lease_claims(fixture.actuator, true, fixture.arena).len, 0);
 	buf_fini(&rows);
 	fixture_stop(&fixture);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(named_agent_needs_a_confirmed_lease),
-		cmocka_unit_test(size_set_without_lease_starts_a_takeover),
-		cmocka_unit_test(unchanged_size_and_lost_replicas_need_no_takeover),
-		cmocka_unit_test(count_raised_under_the_lease_starts_a_takeover),
-		cmocka_unit_test(gained_lease_waits_for_an_observation),
-		cmocka_unit_test(former_holder_settles_when_its_run_has_ended),
-		cmocka_unit_test(claims_beyond_one_message_take_turns),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -67,14 +67,12 @@ end(struct test_case *test)
 	fixture_stop(&test->fixture);
 }
 
-static void
-bundle_documents_are_readable_but_not_writable(void **state)
+TEST(bundle_documents_are_readable_but_not_writable)
 {
 	struct test_case test = { 0 };
 	struct fixture *fixture = &test.fixture;
 	const char *bundle, *staff;
 
-	UNUSED(state);
 	fixture_start(fixture, 1);
 	bundle = fixture_bundle(fixture, policy);
 	staff = fixture_document(fixture, "[\"ann\"]");
@@ -103,12 +101,10 @@ bundle_documents_are_readable_but_not_writable(void **state)
 	end(&test);
 }
 
-static void
-health_reports_missing_bundle(void **state)
+TEST(health_reports_missing_bundle)
 {
 	struct test_case test = { 0 };
 
-	UNUSED(state);
 	fixture_start(&test.fixture, 1);
 	begin(&test, "[]");
 	send_request(&test, "GET", "/health?bundles", "");
@@ -124,16 +120,4 @@ health_reports_missing_bundle(void **state)
 	send_request(&test, "PUT", "/v1/data/x", "1");
 	assert_int_equal(test.status, 400);
 	end(&test);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(
-		    bundle_documents_are_readable_but_not_writable),
-		cmocka_unit_test(health_reports_missing_bundle),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -121,12 +121,10 @@ checks(const struct test_case *test, const char *result)
 	    result, NULL);
 }
 
-static void
-policy_admits_admins_and_explains_denials(void **state)
+TEST(policy_admits_admins_and_explains_denials)
 {
 	struct test_case test;
 
-	UNUSED(state);
 	begin(&test, admins, open_row);
 	post(&test, "payments", "{\"request\":{\"role\":\"admin\"}}");
 	assert_body_contains(&test, "\"allow\":true");
@@ -144,14 +142,12 @@ policy_admits_admins_and_explains_denials(void **state)
 	end(&test);
 }
 
-static void
-policy_is_skipped_for_closed_or_overridden_circuit(void **state)
+TEST(policy_is_skipped_for_closed_or_overridden_circuit)
 {
 	static const char *const request =
 	    "{\"request\":{\"role\":\"guest\",\"path\":\"/never\"}}";
 	struct test_case test;
 
-	UNUSED(state);
 	begin(&test, admins, ROW("closed", "auto", ""));
 	post(&test, "payments", request);
 	assert_body_contains(&test, "\"allow\":true");
@@ -164,13 +160,11 @@ policy_is_skipped_for_closed_or_overridden_circuit(void **state)
 	end(&test);
 }
 
-static void
-policy_timeout_returns_circuit_result(void **state)
+TEST(policy_timeout_returns_circuit_result)
 {
 	struct test_case test;
 	int i;
 
-	UNUSED(state);
 	begin(&test, endless, open_row);
 	test.fixture.config.policy_timeout_us = 1000;
 	for (i = 0; i < 5; i++) {
@@ -190,14 +184,12 @@ local_breaker_is_open(struct fixture *fixture)
 
 /* The input comes from the local breaker, because the controllers' row has no
  * metrics. */
-static void
-local_breaker_supplies_policy_input(void **state)
+TEST(local_breaker_supplies_policy_input)
 {
 	struct test_case test;
 	struct fixture *fixture = &test.fixture;
 	int64_t now_s = clock_wall_ns() / NS_PER_S;
 
-	UNUSED(state);
 	begin(&test, "package circuit_breaker\nimport rego.v1\n"
 	    "bad if input.metrics.error_rate > 0.1\n"
 	    "open if bad\n"
@@ -224,12 +216,10 @@ local_breaker_supplies_policy_input(void **state)
 	end(&test);
 }
 
-static void
-policy_error_returns_circuit_result(void **state)
+TEST(policy_error_returns_circuit_result)
 {
 	struct test_case test;
 
-	UNUSED(state);
 	begin(&test, "package circuit_breaker\n"
 	    "allow := true if input.service == \"pay\"\n"
 	    "allow := false if input.name == \"payments\"\n", open_row);
@@ -240,14 +230,12 @@ policy_error_returns_circuit_result(void **state)
 	end(&test);
 }
 
-static void
-invalid_check_request_is_rejected(void **state)
+TEST(invalid_check_request_is_rejected)
 {
 	static const char *const bad[] = { "{", "[]", "{\"reqest\":1}" };
 	struct test_case test;
 	size_t i;
 
-	UNUSED(state);
 	begin(&test, admins, open_row);
 	for (i = 0; i < ARRAY_LEN(bad); i++) {
 		post(&test, "payments", bad[i]);
@@ -258,13 +246,11 @@ invalid_check_request_is_rejected(void **state)
 	end(&test);
 }
 
-static void
-stored_bundle_loads_without_controllers(void **state)
+TEST(stored_bundle_loads_without_controllers)
 {
 	struct test_case test;
 	unsigned fetches;
 
-	UNUSED(state);
 	begin(&test, admins, open_row);
 	fetches = test.fixture.fakes[0].requests[WIRE_FETCH];
 	assert_true(fetches > 1); /* The bundle arrived in several chunks. */
@@ -336,13 +322,37 @@ post_until(struct test_case *test, const char *request, const char *text)
 	assert_body_contains(test, text);
 }
 
-static void
-policy_follows_document_changes(void **state)
+static bool
+download_has_finished(struct fixture *fixture)
+{
+	return fixture->fakes[0].requests[WIRE_FETCH] > 20;
+}
+
+/* A download that does not match its digest leaves the last good bundle active. */
+TEST(bundle_with_wrong_digest_is_rejected)
+{
+	struct test_case test;
+	char other[SHA256_HEX_SIZE];
+
+	begin(&test, admins, open_row);
+	memset(other, 'a', sizeof(other) - 1);
+	other[sizeof(other) - 1] = '\0';
+	test.fixture.revision = 6;
+	test.fixture.fakes[0].requests[WIRE_FETCH] = (unsigned)(20 -
+	    test.fixture.bundle.len / FIXTURE_CHUNK);
+	fixture_publish(&test.fixture, 5, 6, build_rows(&test, other, open_row));
+	fixture_run_until(&test.fixture, download_has_finished);
+	fixture_run_for(&test.fixture, 300);
+	post(&test, "payments", "{\"request\":{\"role\":\"admin\"}}");
+	assert_body_contains(&test, "\"allow\":true");
+	end(&test);
+}
+
+TEST(policy_follows_document_changes)
 {
 	struct test_case test;
 	const char *row;
 
-	UNUSED(state);
 	begin(&test, listed, open_row);
 	post(&test, "payments", "{\"request\":{\"role\":\"admin\"}}");
 	assert_body_contains(&test, "\"allow\":false");
@@ -367,13 +377,11 @@ policy_follows_document_changes(void **state)
 	end(&test);
 }
 
-static void
-stored_documents_load_without_controllers(void **state)
+TEST(stored_documents_load_without_controllers)
 {
 	struct test_case test;
 	unsigned fetches;
 
-	UNUSED(state);
 	begin(&test, listed, open_row);
 	publish_rows(&test, data_row(&test, "roles/trusted", "[\"batch\"]"));
 	fixture_run_until(&test.fixture, document_is_loaded);
@@ -394,15 +402,13 @@ stored_documents_load_without_controllers(void **state)
 }
 
 /* The policy is disabled, because it could return anything without its documents. */
-static void
-oversized_documents_disable_policy(void **state)
+TEST(oversized_documents_disable_policy)
 {
 	struct arena *arena = arena_new();
 	struct test_case test;
 	struct value status;
 	const char *row;
 
-	UNUSED(state);
 	begin(&test, admins, open_row);
 	row = data_row(&test, "big", "1");
 	publish_rows(&test, arena_printf(test.fixture.arena, "%.*s%d}}",
@@ -425,12 +431,10 @@ oversized_documents_disable_policy(void **state)
 	arena_free(arena);
 }
 
-static void
-invalid_document_keeps_last_good_policy(void **state)
+TEST(invalid_document_keeps_last_good_policy)
 {
 	struct test_case test;
 
-	UNUSED(state);
 	begin(&test, listed, open_row);
 	publish_rows(&test, data_row(&test, "roles/trusted", "[\"batch\"]"));
 	fixture_run_until(&test.fixture, document_is_loaded);
@@ -439,54 +443,4 @@ invalid_document_keeps_last_good_policy(void **state)
 	post(&test, "payments", "{\"request\":{\"role\":\"batch\"}}");
 	assert_body_contains(&test, "\"allow\":true");
 	end(&test);
-}
-
-static bool
-download_has_finished(struct fixture *fixture)
-{
-	return fixture->fakes[0].requests[WIRE_FETCH] > 20;
-}
-
-/* A download that does not match its digest leaves the last good bundle active. */
-static void
-bundle_with_wrong_digest_is_rejected(void **state)
-{
-	struct test_case test;
-	char other[SHA256_HEX_SIZE];
-
-	UNUSED(state);
-	begin(&test, admins, open_row);
-	memset(other, 'a', sizeof(other) - 1);
-	other[sizeof(other) - 1] = '\0';
-	test.fixture.revision = 6;
-	test.fixture.fakes[0].requests[WIRE_FETCH] = (unsigned)(20 -
-	    test.fixture.bundle.len / FIXTURE_CHUNK);
-	fixture_publish(&test.fixture, 5, 6, build_rows(&test, other, open_row));
-	fixture_run_until(&test.fixture, download_has_finished);
-	fixture_run_for(&test.fixture, 300);
-	post(&test, "payments", "{\"request\":{\"role\":\"admin\"}}");
-	assert_body_contains(&test, "\"allow\":true");
-	end(&test);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(policy_admits_admins_and_explains_denials),
-		cmocka_unit_test(
-		    policy_is_skipped_for_closed_or_overridden_circuit),
-		cmocka_unit_test(policy_timeout_returns_circuit_result),
-		cmocka_unit_test(local_breaker_supplies_policy_input),
-		cmocka_unit_test(policy_error_returns_circuit_result),
-		cmocka_unit_test(invalid_check_request_is_rejected),
-		cmocka_unit_test(stored_bundle_loads_without_controllers),
-		cmocka_unit_test(bundle_with_wrong_digest_is_rejected),
-		cmocka_unit_test(policy_follows_document_changes),
-		cmocka_unit_test(stored_documents_load_without_controllers),
-		cmocka_unit_test(oversized_documents_disable_policy),
-		cmocka_unit_test(invalid_document_keeps_last_good_policy),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

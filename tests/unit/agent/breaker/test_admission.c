@@ -47,13 +47,72 @@ settle(struct fixture *fixture, uint64_t generation, uint32_t count, int64_t now
 	return n;
 }
 
+static const char *const half_open = "\"state\":\"half_open\","
+    "\"permits\":{\"agents\":{\"a1\":3,\"other\":9},\"total\":12,"
+    "\"probe_ms\":2000},\"open_until\":1000000000";
+
+static const char *const long_probe_deadline = "\"state\":\"half_open\","
+    "\"permits\":{\"agents\":{\"a1\":1},\"probe_ms\":60000}";
+
+/* -- Disconnected operation ------------------------------------------------- */
+
+/* -- Traffic shares --------------------------------------------------------- */
+
 static void
-circuit_is_found_by_key_or_suffix(void **state)
+share(struct fixture *fixture, uint64_t revision, const char *percent)
+{
+	fixture_set_state(fixture, revision, arena_printf(fixture->arena,
+	    "[{\"kind\":\"circuit\",\"key\":\"" KEY "\",\"value\":"
+	    "{\"mode\":\"auto\",\"state\":\"half_open\",\"generation\":4,"
+	    "\"permits\":{\"share\":%s}}}]", percent));
+}
+
+static bool
+is_admitted(struct fixture *fixture, unsigned caller)
+{
+	struct admission_result result;
+	char name[16];
+
+	IGNORE_RESULT(snprintf(name, sizeof(name), "user-%u", caller));
+	assert_true(admission_check(fixture->breakers, STR(KEY), str_from_c(name),
+	    S(100), &result));
+	return result.allow;
+}
+
+/* -- Probe results ---------------------------------------------------------- */
+
+static void
+assert_probe_results(struct fixture *fixture, uint64_t ok, uint64_t failed)
+{
+	struct value buckets;
+
+	admission_report_probes(fixture->breakers, 20);
+	buckets = buckets_flush(fixture->buckets, fixture->arena, 21);
+	assert_int_equal(buckets.len, 1);
+	assert_int_equal(wire_u64_or(buckets.items[0], "probes_ok", 0), ok);
+	assert_int_equal(wire_u64_or(buckets.items[0], "probes_failed", 0),
+	    failed);
+}
+
+TEST(failures_after_an_inferred_probe_count)
+{
+	struct fixture fixture;
+	uint64_t generation = 0;
+
+	begin(&fixture, half_open);
+	assert_true(check(&fixture, S(20)).allow);
+	for (int failed = 0; failed <= 1; failed++)
+		IGNORE_RESULT(admission_settle_inferred(fixture.breakers, STR(KEY), 10, failed,
+		    S(20), S(20), &generation));
+	assert_probe_results(&fixture, 0, 1);
+	fixture_stop(&fixture);
+}
+
+TEST(circuit_is_found_by_key_or_suffix)
 {
 	struct fixture fixture;
 	struct admission_result result;
 
-	UNUSED(state);
 	begin(&fixture, "\"since\":0");
 	assert_true(admission_check(fixture.breakers, STR(KEY), STR(""), 0,
 	    &result));
@@ -68,13 +127,11 @@ circuit_is_found_by_key_or_suffix(void **state)
 	fixture_stop(&fixture);
 }
 
-static void
-open_circuit_returns_retry_after(void **state)
+TEST(open_circuit_returns_retry_after)
 {
 	struct fixture fixture;
 	struct admission_result result;
 
-	UNUSED(state);
 	begin(&fixture, "\"state\":\"open\",\"open_until\":5000000000");
 	result = check(&fixture, S(3));
 	assert_false(result.allow);
@@ -84,12 +141,10 @@ open_circuit_returns_retry_after(void **state)
 	fixture_stop(&fixture);
 }
 
-static void
-override_takes_precedence(void **state)
+TEST(override_takes_precedence)
 {
 	struct fixture fixture;
 
-	UNUSED(state);
 	begin(&fixture, "\"state\":\"open\",\"mode\":\"forced_closed\"");
 	assert_true(check(&fixture, 0).allow);
 	fixture_set_state(&fixture, 3, row(&fixture, "\"mode\":\"forced_open\""));
@@ -101,13 +156,11 @@ override_takes_precedence(void **state)
 	fixture_stop(&fixture);
 }
 
-static void
-observe_mode_denies_nothing(void **state)
+TEST(observe_mode_denies_nothing)
 {
 	static const char *const states[] = { "open", "half_open" };
 	struct fixture fixture;
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(states); i++) {
 		char text[128];
 
@@ -127,17 +180,11 @@ observe_mode_denies_nothing(void **state)
 	fixture_stop(&fixture);
 }
 
-static const char *const half_open = "\"state\":\"half_open\","
-    "\"permits\":{\"agents\":{\"a1\":3,\"other\":9},\"total\":12,"
-    "\"probe_ms\":2000},\"open_until\":1000000000";
-
-static void
-permits_are_limited_to_allotment(void **state)
+TEST(permits_are_limited_to_allotment)
 {
 	struct fixture fixture;
 	int i, allowed = 0;
 
-	UNUSED(state);
 	begin(&fixture, half_open);
 	for (i = 0; i < 100; i++)
 		allowed += check(&fixture, S(10)).allow;
@@ -152,12 +199,10 @@ permits_are_limited_to_allotment(void **state)
 	fixture_stop(&fixture);
 }
 
-static void
-outcomes_settle_only_outstanding_permits(void **state)
+TEST(outcomes_settle_only_outstanding_permits)
 {
 	struct fixture fixture;
 
-	UNUSED(state);
 	begin(&fixture, half_open);
 	assert_int_equal(settle(&fixture, 3, 5, S(10)), 0);
 	assert_true(check(&fixture, S(10)).allow);
@@ -170,13 +215,11 @@ outcomes_settle_only_outstanding_permits(void **state)
 	fixture_stop(&fixture);
 }
 
-static void
-outcomes_of_an_old_generation_are_stale(void **state)
+TEST(outcomes_of_an_old_generation_are_stale)
 {
 	struct fixture fixture;
 	bool stale;
 
-	UNUSED(state);
 	begin(&fixture, half_open);
 	assert_int_equal(admission_settle(fixture.breakers, STR(KEY), 2, 1, false,
 	    S(10), &stale), 0);
@@ -184,13 +227,11 @@ outcomes_of_an_old_generation_are_stale(void **state)
 	fixture_stop(&fixture);
 }
 
-static void
-a_new_generation_has_its_own_permits(void **state)
+TEST(a_new_generation_has_its_own_permits)
 {
 	struct fixture fixture;
 	int i, allowed = 0;
 
-	UNUSED(state);
 	begin(&fixture, half_open);
 	for (i = 0; i < 10; i++)
 		allowed += check(&fixture, S(10)).allow;
@@ -202,12 +243,10 @@ a_new_generation_has_its_own_permits(void **state)
 	fixture_stop(&fixture);
 }
 
-static void
-restarted_agent_gets_no_inherited_permits(void **state)
+TEST(restarted_agent_gets_no_inherited_permits)
 {
 	struct fixture fixture;
 
-	UNUSED(state);
 	fixture_start(&fixture, 0);
 	fixture_open(&fixture);
 	fixture_set_state(&fixture, 2, row(&fixture, half_open));
@@ -221,12 +260,10 @@ restarted_agent_gets_no_inherited_permits(void **state)
 }
 
 /* Checks the permit limit over 20 random histories. */
-static void
-permits_are_never_exceeded(void **state)
+TEST(permits_are_never_exceeded)
 {
 	uint64_t seed;
 
-	UNUSED(state);
 	for (seed = 1; seed <= 20; seed++) {
 		struct fixture fixture;
 		struct rng rng;
@@ -254,56 +291,11 @@ permits_are_never_exceeded(void **state)
 	}
 }
 
-static const char *const long_probe_deadline = "\"state\":\"half_open\","
-    "\"permits\":{\"agents\":{\"a1\":1},\"probe_ms\":60000}";
-
-/* A client that only polls holds the single permit, which then rotates. */
-static void
-unreported_permit_is_lent_to_next_caller(void **state)
-{
-	struct fixture fixture;
-	int i, allowed = 0;
-
-	UNUSED(state);
-	begin(&fixture, long_probe_deadline);
-	assert_true(check(&fixture, S(10)).allow);
-	assert_false(check(&fixture, S(11)).allow);
-	assert_true(check(&fixture, S(12)).allow);
-	for (i = 0; i < 100; i++)
-		allowed += check(&fixture, S(13) + i * 10 * NS_PER_MS).allow;
-	assert_in_range(allowed, 15, 20);
-	/* The lent permit still counts once. */
-	assert_int_equal(settle(&fixture, 3, 1, S(14)), 1);
-	assert_false(check(&fixture, S(20)).allow);
-	fixture_stop(&fixture);
-}
-
-/* A caller that waits long for a hung service is not a poller. */
-static void
-slow_caller_keeps_its_permit_longer(void **state)
-{
-	struct fixture fixture;
-	uint64_t generation = 0;
-
-	UNUSED(state);
-	begin(&fixture, long_probe_deadline);
-	inflight_begin(fixture.breakers, STR(KEY), INFLIGHT_API, 2, 0, 1);
-	IGNORE_RESULT(inflight_end_by_duration(fixture.breakers, STR(KEY),
-	    &generation, 1, false, S(8), S(9)));
-	assert_true(check(&fixture, S(10)).allow);
-	assert_false(check(&fixture, S(21)).allow);
-	assert_true(check(&fixture, S(23)).allow);
-	assert_false(check(&fixture, S(24)).allow);
-	fixture_stop(&fixture);
-}
-
 /* Callers without a timeout report nothing during a hang, but they are not pollers. */
-static void
-hung_probe_keeps_its_permit(void **state)
+TEST(hung_probe_keeps_its_permit)
 {
 	struct fixture fixture;
 
-	UNUSED(state);
 	for (int succeeded = 0; succeeded < 2; succeeded++) {
 		uint64_t generation = 0;
 		int allowed = 0;
@@ -328,12 +320,10 @@ hung_probe_keeps_its_permit(void **state)
 	}
 }
 
-static void
-pool_is_freed_when_circuit_closes(void **state)
+TEST(pool_is_freed_when_circuit_closes)
 {
 	struct fixture fixture;
 
-	UNUSED(state);
 	begin(&fixture, half_open);
 	assert_true(check(&fixture, S(10)).allow);
 	assert_int_equal(fixture.breakers->permit_pools.n, 1);
@@ -345,14 +335,46 @@ pool_is_freed_when_circuit_closes(void **state)
 	fixture_stop(&fixture);
 }
 
-/* -- Disconnected operation ------------------------------------------------- */
+/* A client that only polls holds the single permit, which then rotates. */
+TEST(unreported_permit_is_lent_to_next_caller)
+{
+	struct fixture fixture;
+	int i, allowed = 0;
 
-static void
-open_state_expires_after_disconnect_grace(void **state)
+	begin(&fixture, long_probe_deadline);
+	assert_true(check(&fixture, S(10)).allow);
+	assert_false(check(&fixture, S(11)).allow);
+	assert_true(check(&fixture, S(12)).allow);
+	for (i = 0; i < 100; i++)
+		allowed += check(&fixture, S(13) + i * 10 * NS_PER_MS).allow;
+	assert_in_range(allowed, 15, 20);
+	/* The lent permit still counts once. */
+	assert_int_equal(settle(&fixture, 3, 1, S(14)), 1);
+	assert_false(check(&fixture, S(20)).allow);
+	fixture_stop(&fixture);
+}
+
+/* A caller that waits long for a hung service is not a poller. */
+TEST(slow_caller_keeps_its_permit_longer)
+{
+	struct fixture fixture;
+	uint64_t generation = 0;
+
+	begin(&fixture, long_probe_deadline);
+	inflight_begin(fixture.breakers, STR(KEY), INFLIGHT_API, 2, 0, 1);
+	IGNORE_RESULT(inflight_end_by_duration(fixture.breakers, STR(KEY),
+	    &generation, 1, false, S(8), S(9)));
+	assert_true(check(&fixture, S(10)).allow);
+	assert_false(check(&fixture, S(21)).allow);
+	assert_true(check(&fixture, S(23)).allow);
+	assert_false(check(&fixture, S(24)).allow);
+	fixture_stop(&fixture);
+}
+
+TEST(open_state_expires_after_disconnect_grace)
 {
 	struct fixture fixture;
 
-	UNUSED(state);
 	fixture_start(&fixture, 0);
 	fixture.config.controller_timeout_ms = 100;
 	fixture_open(&fixture);
@@ -375,12 +397,10 @@ open_state_expires_after_disconnect_grace(void **state)
 	fixture_stop(&fixture);
 }
 
-static void
-on_disconnect_closed_fails_open(void **state)
+TEST(on_disconnect_closed_fails_open)
 {
 	struct fixture fixture;
 
-	UNUSED(state);
 	fixture_start(&fixture, 0);
 	fixture.config.controller_timeout_ms = 100;
 	fixture.config.on_disconnect = "closed";
@@ -393,24 +413,11 @@ on_disconnect_closed_fails_open(void **state)
 	fixture_stop(&fixture);
 }
 
-/* -- Traffic shares --------------------------------------------------------- */
-
-static void
-share(struct fixture *fixture, uint64_t revision, const char *percent)
-{
-	fixture_set_state(fixture, revision, arena_printf(fixture->arena,
-	    "[{\"kind\":\"circuit\",\"key\":\"" KEY "\",\"value\":"
-	    "{\"mode\":\"auto\",\"state\":\"half_open\",\"generation\":4,"
-	    "\"permits\":{\"share\":%s}}}]", percent));
-}
-
-static void
-share_is_admitted_evenly(void **state)
+TEST(share_is_admitted_evenly)
 {
 	struct fixture fixture;
 	unsigned admitted = 0;
 
-	UNUSED(state);
 	begin(&fixture, "\"since\":0");
 	share(&fixture, 3, "12.5");
 	for (unsigned i = 1; i <= 4000; i++) {
@@ -422,49 +429,12 @@ share_is_admitted_evenly(void **state)
 	fixture_stop(&fixture);
 }
 
-static bool
-is_admitted(struct fixture *fixture, unsigned caller)
-{
-	struct admission_result result;
-	char name[16];
-
-	IGNORE_RESULT(snprintf(name, sizeof(name), "user-%u", caller));
-	assert_true(admission_check(fixture->breakers, STR(KEY), str_from_c(name),
-	    S(100), &result));
-	return result.allow;
-}
-
-/* A peek shows the call as denied unless the share is 100%. */
-static void
-peek_allows_only_at_full_share(void **state)
-{
-	struct admission_result result;
-	struct fixture fixture;
-
-	UNUSED(state);
-	begin(&fixture, "\"since\":0");
-	share(&fixture, 3, "99");
-	result = admission_peek(fixture.breakers, STR(KEY),
-	    state_cache_circuit(fixture.cache, STR(KEY)), S(100));
-	assert_false(result.allow);
-	assert_string_equal(result.reason, CIRCUIT_SHARE_REASON);
-	share(&fixture, 4, "100");
-	result = admission_peek(fixture.breakers, STR(KEY),
-	    state_cache_circuit(fixture.cache, STR(KEY)), S(100));
-	assert_true(result.allow);
-	assert_string_equal(result.reason, "");
-	assert_int_equal(result.state, ROW_HALF_OPEN);
-	fixture_stop(&fixture);
-}
-
-static void
-admitted_callers_stay_admitted_as_share_grows(void **state)
+TEST(admitted_callers_stay_admitted_as_share_grows)
 {
 	static const char *const shares[] = { "5", "25", "43.5", "50", "99" };
 	bool in[1000] = { false };
 	struct fixture fixture;
 
-	UNUSED(state);
 	begin(&fixture, "\"since\":0");
 	for (size_t i = 0; i < ARRAY_LEN(shares); i++) {
 		unsigned admitted = 0;
@@ -483,45 +453,33 @@ admitted_callers_stay_admitted_as_share_grows(void **state)
 	fixture_stop(&fixture);
 }
 
-/* -- Probe results ---------------------------------------------------------- */
-
-static void
-assert_probe_results(struct fixture *fixture, uint64_t ok, uint64_t failed)
+/* A peek shows the call as denied unless the share is 100%. */
+TEST(peek_allows_only_at_full_share)
 {
-	struct value buckets;
-
-	admission_report_probes(fixture->breakers, 20);
-	buckets = buckets_flush(fixture->buckets, fixture->arena, 21);
-	assert_int_equal(buckets.len, 1);
-	assert_int_equal(wire_u64_or(buckets.items[0], "probes_ok", 0), ok);
-	assert_int_equal(wire_u64_or(buckets.items[0], "probes_failed", 0),
-	    failed);
-}
-
-static void
-failures_after_an_inferred_probe_count(void **state)
-{
+	struct admission_result result;
 	struct fixture fixture;
-	uint64_t generation = 0;
 
-	UNUSED(state);
-	begin(&fixture, half_open);
-	assert_true(check(&fixture, S(20)).allow);
-	for (int failed = 0; failed <= 1; failed++)
-		IGNORE_RESULT(admission_settle_inferred(fixture.breakers, STR(KEY), 10, failed,
-		    S(20), S(20), &generation));
-	assert_probe_results(&fixture, 0, 1);
+	begin(&fixture, "\"since\":0");
+	share(&fixture, 3, "99");
+	result = admission_peek(fixture.breakers, STR(KEY),
+	    state_cache_circuit(fixture.cache, STR(KEY)), S(100));
+	assert_false(result.allow);
+	assert_string_equal(result.reason, CIRCUIT_SHARE_REASON);
+	share(&fixture, 4, "100");
+	result = admission_peek(fixture.breakers, STR(KEY),
+	    state_cache_circuit(fixture.cache, STR(KEY)), S(100));
+	assert_true(result.allow);
+	assert_string_equal(result.reason, "");
+	assert_int_equal(result.state, ROW_HALF_OPEN);
 	fixture_stop(&fixture);
 }
 
 /* If many calls are reported per permit, the probes get their failure ratio in
  * any order. */
-static void
-probe_results_ignore_outcome_order(void **state)
+TEST(probe_results_ignore_outcome_order)
 {
 	bool stale;
 
-	UNUSED(state);
 	for (int failed_first = 0; failed_first < 2; failed_first++) {
 		struct fixture fixture;
 
@@ -542,12 +500,10 @@ probe_results_ignore_outcome_order(void **state)
 }
 
 /* A collector counts calls and errors separately. */
-static void
-collector_counts_settle_permits(void **state)
+TEST(collector_counts_settle_permits)
 {
 	struct fixture fixture;
 
-	UNUSED(state);
 	begin(&fixture, half_open);
 	assert_true(check(&fixture, S(20)).allow);
 	assert_true(check(&fixture, S(20)).allow);
@@ -564,12 +520,10 @@ collector_counts_settle_permits(void **state)
 	fixture_stop(&fixture);
 }
 
-static void
-unchecked_calls_serve_as_probes(void **state)
+TEST(unchecked_calls_serve_as_probes)
 {
 	struct fixture fixture;
 
-	UNUSED(state);
 	begin(&fixture, half_open);
 	/* These calls may have begun before the circuit was half-open. */
 	assert_int_equal(admission_settle_counts(fixture.breakers, STR(KEY), 50,
@@ -583,12 +537,10 @@ unchecked_calls_serve_as_probes(void **state)
 	fixture_stop(&fixture);
 }
 
-static void
-unused_permit_is_released(void **state)
+TEST(unused_permit_is_released)
 {
 	struct fixture fixture;
 
-	UNUSED(state);
 	begin(&fixture, half_open);
 	for (int i = 0; i < 3; i++)
 		assert_true(check(&fixture, S(20)).allow);
@@ -604,45 +556,4 @@ unused_permit_is_released(void **state)
 			     S(20)),
 	    3);
 	fixture_stop(&fixture);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(failures_after_an_inferred_probe_count),
-		cmocka_unit_test(
-		    circuit_is_found_by_key_or_suffix),
-		cmocka_unit_test(open_circuit_returns_retry_after),
-		cmocka_unit_test(override_takes_precedence),
-		cmocka_unit_test(observe_mode_denies_nothing),
-		cmocka_unit_test(permits_are_limited_to_allotment),
-		cmocka_unit_test(outcomes_settle_only_outstanding_permits),
-		cmocka_unit_test(outcomes_of_an_old_generation_are_stale),
-		cmocka_unit_test(a_new_generation_has_its_own_permits),
-		cmocka_unit_test(
-		    restarted_agent_gets_no_inherited_permits),
-		cmocka_unit_test(permits_are_never_exceeded),
-		cmocka_unit_test(hung_probe_keeps_its_permit),
-		cmocka_unit_test(
-		    pool_is_freed_when_circuit_closes),
-		cmocka_unit_test(
-		    unreported_permit_is_lent_to_next_caller),
-		cmocka_unit_test(slow_caller_keeps_its_permit_longer),
-		cmocka_unit_test(open_state_expires_after_disconnect_grace),
-		cmocka_unit_test(
-		    on_disconnect_closed_fails_open),
-		cmocka_unit_test(share_is_admitted_evenly),
-		cmocka_unit_test(
-		    admitted_callers_stay_admitted_as_share_grows),
-		cmocka_unit_test(peek_allows_only_at_full_share),
-		cmocka_unit_test(probe_results_ignore_outcome_order),
-		cmocka_unit_test(collector_counts_settle_permits),
-		cmocka_unit_test(
-		    unchecked_calls_serve_as_probes),
-		cmocka_unit_test(
-		    unused_permit_is_released),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -73,25 +73,90 @@ calls(struct fixture *fixture, int64_t now_s, uint32_t n, uint32_t ended)
 	    now_s));
 }
 
-static void
-namespace_gets_only_its_share_of_trackers(void **state)
+static struct admission_result
+check(struct fixture *fixture)
 {
-	struct fixture fixture;
+	struct admission_result result;
 
-	UNUSED(state);
-	begin(&fixture, "");
-	for (int i = 0; i < BUCKETS_KEYS_MAX; i++)
-		inflight_begin(fixture.breakers, str_from_c(arena_printf(fixture.arena,
-		    "eu/blog/circuit/c%d", i)), INFLIGHT_SHM, 3, circuit_tick(S(BEGIN_S)), 1);
-	calls(&fixture, BEGIN_S, 1, 0);
-	assert_true(map_has(&fixture.breakers->trackers[INFLIGHT_SHM], STR(KEY)));
-	close_second(&fixture, BEGIN_S); /* Removes the trackers of unknown circuits. */
-	assert_int_equal(fixture.breakers->tracker_shares[INFLIGHT_SHM].used, 1);
-	fixture_stop(&fixture);
+	assert_true(admission_check(fixture->breakers, STR(KEY), STR(""), clock_wall_ns(),
+	    &result));
+	admission_record(fixture->breakers, fixture->arena, &result);
+	return result;
 }
 
 static void
-hung_calls_count_as_slow_once(void **state)
+end_checked_call(struct fixture *fixture)
+{
+	inflight_end_outcome(fixture->breakers, STR(KEY), &(struct outcome){ .count = 1 }, true, 0,
+	    clock_mono_ns());
+}
+
+static struct admission_result
+overload(struct fixture *fixture, const char *spec)
+{
+	begin(fixture, spec);
+	assert_true(check(fixture).allow);
+	end_checked_call(fixture);
+	fixture_overload(fixture, KEY);
+	return check(fixture);
+}
+
+TEST(overload_limits_checks_instead_of_tripping)
+{
+	struct fixture fixture;
+	struct admission_result result = overload(&fixture, "");
+	const struct value *limit = value_object_find(
+	    admission_limited_settings(fixture.arena, &result), "max_concurrency");
+
+	assert_true(result.allow && result.state == ROW_CLOSED && result.limit != 0);
+	assert_true(limit != NULL && limit->i == result.limit);
+	assert_true(metric_value(fixture.runtime->metrics, METRIC_CONCURRENCY_LIMIT, KEY, NULL) ==
+	    result.limit);
+	for (uint32_t i = 1; i < result.limit; i++)
+		assert_true(check(&fixture).allow);
+	assert_false(check(&fixture).allow);
+	end_checked_call(&fixture);
+	assert_true(check(&fixture).allow);
+	fixture_set_state(&fixture, 3, "[]");
+	concurrency_flush(fixture.breakers);
+	assert_true(metric_value(fixture.runtime->metrics, METRIC_CONCURRENCY_LIMIT, KEY, NULL) ==
+	    0);
+	fixture_stop(&fixture);
+}
+
+/* HAProxy and Envoy's runtime layer receive these settings. */
+TEST(limit_only_tightens_the_settings)
+{
+	struct fixture fixture;
+
+	begin(&fixture, "");
+	for (uint32_t limit = 4; limit <= 6; limit++) {
+		const struct admission_result result = { .limit = limit,
+			.settings = fixture_json(&fixture,
+			    "{\"max_concurrency\":5,\"retries\":2,\"timeout_ms\":250}") };
+		struct call_settings settings = { 0 };
+
+		call_settings_read(admission_limited_settings(fixture.arena, &result), &settings);
+		assert_int_equal(settings.max_concurrency, MIN(limit, 5U));
+		assert_int_equal(settings.retries.max, 0);
+		assert_int_equal(settings.timeout_ms, 250);
+	}
+	fixture_stop(&fixture);
+}
+
+TEST(only_an_enforced_adaptive_circuit_has_a_limit)
+{
+	static const char *const specs[] = { "\"mode\":\"observe\"", "\"strategy\":\"threshold\"" };
+
+	for (size_t i = 0; i < ARRAY_LEN(specs); i++) {
+		struct fixture fixture;
+
+		assert_int_equal(overload(&fixture, specs[i]).limit, 0);
+		fixture_stop(&fixture);
+	}
+}
+
+TEST(hung_calls_count_as_slow_once)
 {
 	struct outcome failed = { .error = true,
 		.count = 10,
@@ -103,7 +168,6 @@ hung_calls_count_as_slow_once(void **state)
 	uint64_t slow = 0;
 	int64_t s = BEGIN_S;
 
-	UNUSED(state);
 	begin(&fixture, "\"settings\":{\"slow_call_duration\":\"2s\"}");
 	for (; s < BEGIN_S + 10; s++) {
 		calls(&fixture, s, 10, 10);
@@ -134,16 +198,29 @@ hung_calls_count_as_slow_once(void **state)
 	fixture_stop(&fixture);
 }
 
+TEST(namespace_gets_only_its_share_of_trackers)
+{
+	struct fixture fixture;
+
+	begin(&fixture, "");
+	for (int i = 0; i < BUCKETS_KEYS_MAX; i++)
+		inflight_begin(fixture.breakers, str_from_c(arena_printf(fixture.arena,
+		    "eu/blog/circuit/c%d", i)), INFLIGHT_SHM, 3, circuit_tick(S(BEGIN_S)), 1);
+	calls(&fixture, BEGIN_S, 1, 0);
+	assert_true(map_has(&fixture.breakers->trackers[INFLIGHT_SHM], STR(KEY)));
+	close_second(&fixture, BEGIN_S); /* Removes the trackers of unknown circuits. */
+	assert_int_equal(fixture.breakers->tracker_shares[INFLIGHT_SHM].used, 1);
+	fixture_stop(&fixture);
+}
+
 /* Thirty calls succeed, the last of them while others already hang. The hung
  * calls must not be learned as unreported. */
-static void
-early_hang_is_detected(void **state)
+TEST(early_hang_is_detected)
 {
 	struct fixture fixture;
 	uint64_t slow = 0;
 	int64_t s = BEGIN_S;
 
-	UNUSED(state);
 	begin(&fixture, "\"settings\":{\"slow_call_duration\":\"1s\"}");
 	calls(&fixture, s, 15, 15);
 	slow += close_second(&fixture, s++).slow;
@@ -158,15 +235,25 @@ early_hang_is_detected(void **state)
 	fixture_stop(&fixture);
 }
 
+TEST(too_many_cohorts_are_reported)
+{
+	struct fixture fixture;
+	uint64_t generation = 0;
+
+	begin(&fixture, "");
+	for (; generation < 5000 && !limit_was_reached(LIMIT_ID_CALL_GROUPS); generation++)
+		inflight_begin(fixture.breakers, STR(KEY), INFLIGHT_SHM, generation, 1, 1);
+	assert_int_equal(generation, 2048 + 1);
+	fixture_stop(&fixture);
+}
+
 /* A ring is not read in order, so the first record of a circuit may be an end. */
-static void
-end_may_arrive_before_start(void **state)
+TEST(end_may_arrive_before_start)
 {
 	unsigned tick = circuit_tick(S(BEGIN_S));
 	struct fixture fixture;
 	uint64_t slow = 0;
 
-	UNUSED(state);
 	begin(&fixture, "\"settings\":{\"slow_call_duration\":\"1s\"}");
 	assert_int_equal(inflight_end(fixture.breakers, STR(KEY), 3, tick, 30,
 	    true, S(BEGIN_S)), 0);
@@ -182,14 +269,12 @@ end_may_arrive_before_start(void **state)
 
 /* A quarter of the calls is never reported, as with a polling client or lost
  * reports. */
-static void
-unreported_calls_are_not_hung(void **state)
+TEST(unreported_calls_are_not_hung)
 {
 	struct fixture fixture;
 	uint64_t slow = 0;
 	int64_t s = BEGIN_S;
 
-	UNUSED(state);
 	begin(&fixture, "\"settings\":{\"slow_call_duration\":\"1s\"}");
 	for (; s < BEGIN_S + 200; s++) {
 		calls(&fixture, s, 12, 9);
@@ -205,14 +290,12 @@ unreported_calls_are_not_hung(void **state)
 	fixture_stop(&fixture);
 }
 
-static void
-call_without_outcome_is_abandoned(void **state)
+TEST(call_without_outcome_is_abandoned)
 {
 	struct fixture fixture;
 	uint64_t ended = 0;
 	int64_t s = BEGIN_S;
 
-	UNUSED(state);
 	begin(&fixture, "");
 	calls(&fixture, s, 12, 0);
 	for (; s < BEGIN_S + 120; s++)
@@ -222,13 +305,11 @@ call_without_outcome_is_abandoned(void **state)
 }
 
 /* Without slow_call_duration, the limit follows the recent successful calls. */
-static void
-limit_adapts_to_long_calls(void **state)
+TEST(limit_adapts_to_long_calls)
 {
 	struct fixture fixture;
 	uint64_t slow = 0;
 
-	UNUSED(state);
 	begin(&fixture, "");
 	for (int64_t s = BEGIN_S; s < BEGIN_S + 120; s++) {
 		unsigned tick = circuit_tick(S(s - 8));
@@ -244,14 +325,12 @@ limit_adapts_to_long_calls(void **state)
 }
 
 /* For API callers, the reported duration identifies the cohort. */
-static void
-api_calls_are_matched_by_duration(void **state)
+TEST(api_calls_are_matched_by_duration)
 {
 	struct fixture fixture;
 	uint64_t generation, slow = 0;
 	int64_t s = BEGIN_S;
 
-	UNUSED(state);
 	begin(&fixture, "\"settings\":{\"slow_call_duration\":\"3s\"}");
 	for (; s < BEGIN_S + 20; s++) {
 		inflight_begin(fixture.breakers, STR(KEY), INFLIGHT_API, 3,
@@ -295,12 +374,10 @@ api_calls(struct fixture *fixture, int64_t s, uint64_t generation, uint32_t n,
 
 /* All callers report at first. While the circuit is open a poller appears,
  * which takes most probes and later most admissions. */
-static void
-new_poller_is_not_hung(void **state)
+TEST(new_poller_is_not_hung)
 {
 	struct fixture fixture;
 
-	UNUSED(state);
 	for (uint32_t succeeded = 0; succeeded < 2; succeeded++) {
 		uint64_t slow = 0;
 		int64_t s = BEGIN_S;
@@ -319,14 +396,26 @@ new_poller_is_not_hung(void **state)
 	}
 }
 
+/* A circuit that has never left the closed state has generation 0. */
+TEST(late_calls_and_answers_are_reported_without_generation)
+{
+	const struct outcome answers = { .count = 7, .hung = 7 };
+	struct fixture fixture;
+
+	begin(&fixture, "");
+	buckets_add_hung(fixture.buckets, STR(KEY), 0, 7, true, BEGIN_S);
+	assert_int_equal(close_second(&fixture, BEGIN_S).flow.late, 7);
+	assert_true(buckets_add_outcome(fixture.buckets, STR(KEY), &answers, BEGIN_S + 1));
+	assert_int_equal(close_second(&fixture, BEGIN_S + 1).flow.succeeded, 7);
+	fixture_stop(&fixture);
+}
+
 /* A collector gives no durations, and loses one count in twenty. */
-static void
-lost_outcomes_do_not_hang_when_traffic_pauses(void **state)
+TEST(lost_outcomes_do_not_hang_when_traffic_pauses)
 {
 	struct fixture fixture;
 	uint64_t generation = 0, slow = 0;
 
-	UNUSED(state);
 	begin(&fixture, "");
 	for (int64_t s = BEGIN_S; s < BEGIN_S + 80; s++) {
 		if (s < BEGIN_S + 60) {
@@ -341,12 +430,10 @@ lost_outcomes_do_not_hang_when_traffic_pauses(void **state)
 	fixture_stop(&fixture);
 }
 
-static void
-limit_adapts_when_calls_become_slow(void **state)
+TEST(limit_adapts_when_calls_become_slow)
 {
 	struct fixture fixture;
 
-	UNUSED(state);
 	begin(&fixture, "");
 	for (int64_t s = BEGIN_S - 20; s < BEGIN_S + 90; s++) {
 		uint64_t slow;
@@ -362,13 +449,11 @@ limit_adapts_when_calls_become_slow(void **state)
 }
 
 /* Of ten calls, six end within the second and the others in the next one. */
-static void
-api_calls_count_as_admitted_when_they_start(void **state)
+TEST(api_calls_count_as_admitted_when_they_start)
 {
 	struct fixture fixture;
 	int64_t s = BEGIN_S;
 
-	UNUSED(state);
 	begin(&fixture, "");
 	for (; s < BEGIN_S + 10; s++)
 		api_calls(&fixture, s, 3, 10, 10);
@@ -392,165 +477,16 @@ api_calls_count_as_admitted_when_they_start(void **state)
 	fixture_stop(&fixture);
 }
 
-/* A circuit that has never left the closed state has generation 0. */
-static void
-late_calls_and_answers_are_reported_without_generation(void **state)
-{
-	const struct outcome answers = { .count = 7, .hung = 7 };
-	struct fixture fixture;
-
-	UNUSED(state);
-	begin(&fixture, "");
-	buckets_add_hung(fixture.buckets, STR(KEY), 0, 7, true, BEGIN_S);
-	assert_int_equal(close_second(&fixture, BEGIN_S).flow.late, 7);
-	assert_true(buckets_add_outcome(fixture.buckets, STR(KEY), &answers, BEGIN_S + 1));
-	assert_int_equal(close_second(&fixture, BEGIN_S + 1).flow.succeeded, 7);
-	fixture_stop(&fixture);
-}
-
 /* Callers that never report again are still learned in the end. */
-static void
-total_hang_outlasts_a_short_history(void **state)
+TEST(total_hang_outlasts_a_short_history)
 {
 	struct fixture fixture;
 	uint64_t slow = 0;
 
-	UNUSED(state);
 	begin(&fixture, "");
 	api_calls(&fixture, BEGIN_S, 3, 50, 50);
 	for (int64_t s = 1; s <= 60; s++)
 		slow += api_calls(&fixture, BEGIN_S + s, 3, 200, 0);
 	assert_in_range(slow, 12 * 200, 20 * 200);
 	fixture_stop(&fixture);
-}
-
-static struct admission_result
-check(struct fixture *fixture)
-{
-	struct admission_result result;
-
-	assert_true(admission_check(fixture->breakers, STR(KEY), STR(""), clock_wall_ns(),
-	    &result));
-	admission_record(fixture->breakers, fixture->arena, &result);
-	return result;
-}
-
-static void
-end_checked_call(struct fixture *fixture)
-{
-	inflight_end_outcome(fixture->breakers, STR(KEY), &(struct outcome){ .count = 1 }, true, 0,
-	    clock_mono_ns());
-}
-
-static struct admission_result
-overload(struct fixture *fixture, const char *spec)
-{
-	begin(fixture, spec);
-	assert_true(check(fixture).allow);
-	end_checked_call(fixture);
-	fixture_overload(fixture, KEY);
-	return check(fixture);
-}
-
-static void
-overload_limits_checks_instead_of_tripping(void **state)
-{
-	struct fixture fixture;
-	struct admission_result result = overload(&fixture, "");
-	const struct value *limit = value_object_find(
-	    admission_limited_settings(fixture.arena, &result), "max_concurrency");
-
-	UNUSED(state);
-	assert_true(result.allow && result.state == ROW_CLOSED && result.limit != 0);
-	assert_true(limit != NULL && limit->i == result.limit);
-	assert_true(metric_value(fixture.runtime->metrics, METRIC_CONCURRENCY_LIMIT, KEY, NULL) ==
-	    result.limit);
-	for (uint32_t i = 1; i < result.limit; i++)
-		assert_true(check(&fixture).allow);
-	assert_false(check(&fixture).allow);
-	end_checked_call(&fixture);
-	assert_true(check(&fixture).allow);
-	fixture_set_state(&fixture, 3, "[]");
-	concurrency_flush(fixture.breakers);
-	assert_true(metric_value(fixture.runtime->metrics, METRIC_CONCURRENCY_LIMIT, KEY, NULL) ==
-	    0);
-	fixture_stop(&fixture);
-}
-
-/* HAProxy and Envoy's runtime layer receive these settings. */
-static void
-limit_only_tightens_the_settings(void **state)
-{
-	struct fixture fixture;
-
-	UNUSED(state);
-	begin(&fixture, "");
-	for (uint32_t limit = 4; limit <= 6; limit++) {
-		const struct admission_result result = { .limit = limit,
-			.settings = fixture_json(&fixture,
-			    "{\"max_concurrency\":5,\"retries\":2,\"timeout_ms\":250}") };
-		struct call_settings settings = { 0 };
-
-		call_settings_read(admission_limited_settings(fixture.arena, &result), &settings);
-		assert_int_equal(settings.max_concurrency, MIN(limit, 5U));
-		assert_int_equal(settings.retries.max, 0);
-		assert_int_equal(settings.timeout_ms, 250);
-	}
-	fixture_stop(&fixture);
-}
-
-static void
-only_an_enforced_adaptive_circuit_has_a_limit(void **state)
-{
-	static const char *const specs[] = { "\"mode\":\"observe\"", "\"strategy\":\"threshold\"" };
-
-	UNUSED(state);
-	for (size_t i = 0; i < ARRAY_LEN(specs); i++) {
-		struct fixture fixture;
-
-		assert_int_equal(overload(&fixture, specs[i]).limit, 0);
-		fixture_stop(&fixture);
-	}
-}
-
-static void
-too_many_cohorts_are_reported(void **state)
-{
-	struct fixture fixture;
-	uint64_t generation = 0;
-
-	UNUSED(state);
-	begin(&fixture, "");
-	for (; generation < 5000 && !limit_was_reached(LIMIT_ID_CALL_GROUPS); generation++)
-		inflight_begin(fixture.breakers, STR(KEY), INFLIGHT_SHM, generation, 1, 1);
-	assert_int_equal(generation, 2048 + 1);
-	fixture_stop(&fixture);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(overload_limits_checks_instead_of_tripping),
-		cmocka_unit_test(limit_only_tightens_the_settings),
-		cmocka_unit_test(only_an_enforced_adaptive_circuit_has_a_limit),
-		cmocka_unit_test(
-		    hung_calls_count_as_slow_once),
-		cmocka_unit_test(namespace_gets_only_its_share_of_trackers),
-		cmocka_unit_test(early_hang_is_detected),
-		cmocka_unit_test(too_many_cohorts_are_reported),
-		cmocka_unit_test(end_may_arrive_before_start),
-		cmocka_unit_test(unreported_calls_are_not_hung),
-		cmocka_unit_test(call_without_outcome_is_abandoned),
-		cmocka_unit_test(limit_adapts_to_long_calls),
-		cmocka_unit_test(api_calls_are_matched_by_duration),
-		cmocka_unit_test(new_poller_is_not_hung),
-		cmocka_unit_test(late_calls_and_answers_are_reported_without_generation),
-		cmocka_unit_test(lost_outcomes_do_not_hang_when_traffic_pauses),
-		cmocka_unit_test(limit_adapts_when_calls_become_slow),
-		cmocka_unit_test(api_calls_count_as_admitted_when_they_start),
-		cmocka_unit_test(total_hang_outlasts_a_short_history),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -50,13 +50,11 @@ check(struct fixture *fixture, int64_t at_s)
 	return result;
 }
 
-static void
-disconnected_agent_opens_on_error_rate(void **state)
+TEST(disconnected_agent_opens_on_error_rate)
 {
 	struct fixture fixture;
 	struct admission_result result;
 
-	UNUSED(state);
 	begin(&fixture, "local", "auto");
 	run_second(&fixture, NOW_S, 10, 5); /* Too few calls for a verdict. */
 	assert_true(check(&fixture, NOW_S + 1).allow);
@@ -82,14 +80,12 @@ settle(struct fixture *fixture, uint64_t generation, bool failed, int64_t at_s)
 	assert_false(stale);
 }
 
-static void
-failed_probes_double_open_time(void **state)
+TEST(failed_probes_double_open_time)
 {
 	struct fixture fixture;
 	struct admission_result result;
 	int i, allowed = 0;
 
-	UNUSED(state);
 	begin(&fixture, "local", "auto");
 	run_second(&fixture, NOW_S, 30, 30);
 	assert_false(check(&fixture, NOW_S + 1).allow);
@@ -111,8 +107,7 @@ failed_probes_double_open_time(void **state)
 	fixture_stop(&fixture);
 }
 
-static void
-successful_probes_close_breaker(void **state)
+TEST(successful_probes_close_breaker)
 {
 	struct fixture fixture;
 	struct admission_result result = { 0 };
@@ -120,7 +115,6 @@ successful_probes_close_breaker(void **state)
 	bool stale;
 	int i;
 
-	UNUSED(state);
 	begin(&fixture, "local", "auto");
 	run_second(&fixture, NOW_S, 30, 30);
 	local_breaker_tick(fixture.breakers, (NOW_S + 6) * NS_PER_S);
@@ -148,13 +142,11 @@ successful_probes_close_breaker(void **state)
 }
 
 /* The fast trip would close at the first success, and the error rate would reopen it. */
-static void
-one_success_does_not_end_a_partial_failure(void **state)
+TEST(one_success_does_not_end_a_partial_failure)
 {
 	struct fixture fixture;
 	struct outcome outcome = { .count = 1 };
 
-	UNUSED(state);
 	begin(&fixture, "local", "auto");
 	run_second(&fixture, NOW_S, 30, 20);
 	local_breaker_tick(fixture.breakers, (NOW_S + 6) * NS_PER_S);
@@ -174,63 +166,11 @@ one_success_does_not_end_a_partial_failure(void **state)
 	fixture_stop(&fixture);
 }
 
-static void
-failures_below_threshold_keep_breaker_closed(void **state)
-{
-	struct fixture fixture;
-	int i;
-
-	UNUSED(state);
-	begin(&fixture, "local", "auto");
-	for (i = 0; i < 90; i++)
-		run_second(&fixture, NOW_S + i, 100, 49);
-	assert_true(check(&fixture, NOW_S + 90).allow);
-	fixture_stop(&fixture);
-}
-
-static void
-breaker_is_inactive_in_other_modes(void **state)
-{
-	static const char *const modes[] = { "hold", "closed" };
-	struct fixture fixture;
-	size_t i;
-
-	UNUSED(state);
-	for (i = 0; i < ARRAY_LEN(modes); i++) {
-		begin(&fixture, modes[i], "auto");
-		run_second(&fixture, NOW_S, 100, 100);
-		assert_true(check(&fixture, NOW_S + 1).allow);
-		fixture_stop(&fixture);
-	}
-	begin(&fixture, "local", "forced_closed"); /* An override disables the local breaker. */
-	run_second(&fixture, NOW_S, 100, 100);
-	assert_true(check(&fixture, NOW_S + 1).allow);
-	fixture_stop(&fixture);
-}
-
-static void
-reconnect_resets_breaker(void **state)
-{
-	struct fixture fixture;
-
-	UNUSED(state);
-	begin(&fixture, "local", "auto");
-	run_second(&fixture, NOW_S, 100, 100);
-	assert_false(check(&fixture, NOW_S + 1).allow);
-	fixture.config.controller_timeout_ms =
-	    600000; /* The agent no longer counts as disconnected. */
-	local_breaker_tick(fixture.breakers, (NOW_S + 2) * NS_PER_S);
-	assert_true(check(&fixture, NOW_S + 2).allow);
-	fixture_stop(&fixture);
-}
-
-static void
-unexpired_controller_state_takes_precedence(void **state)
+TEST(unexpired_controller_state_takes_precedence)
 {
 	struct fixture fixture;
 	struct admission_result result;
 
-	UNUSED(state);
 	begin(&fixture, "local", "auto");
 	fixture.config.disconnect_grace_ms = 2000;
 	fixture_set_state(&fixture, 5, arena_printf(fixture.arena, "[{\"kind\":"
@@ -245,6 +185,50 @@ unexpired_controller_state_takes_precedence(void **state)
 	/* After that state expires, the local window decides. */
 	local_breaker_tick(fixture.breakers, (NOW_S + 3) * NS_PER_S);
 	assert_int_equal(check(&fixture, NOW_S + 3).state, ROW_OPEN);
+	fixture_stop(&fixture);
+}
+
+TEST(failures_below_threshold_keep_breaker_closed)
+{
+	struct fixture fixture;
+	int i;
+
+	begin(&fixture, "local", "auto");
+	for (i = 0; i < 90; i++)
+		run_second(&fixture, NOW_S + i, 100, 49);
+	assert_true(check(&fixture, NOW_S + 90).allow);
+	fixture_stop(&fixture);
+}
+
+TEST(breaker_is_inactive_in_other_modes)
+{
+	static const char *const modes[] = { "hold", "closed" };
+	struct fixture fixture;
+	size_t i;
+
+	for (i = 0; i < ARRAY_LEN(modes); i++) {
+		begin(&fixture, modes[i], "auto");
+		run_second(&fixture, NOW_S, 100, 100);
+		assert_true(check(&fixture, NOW_S + 1).allow);
+		fixture_stop(&fixture);
+	}
+	begin(&fixture, "local", "forced_closed"); /* An override disables the local breaker. */
+	run_second(&fixture, NOW_S, 100, 100);
+	assert_true(check(&fixture, NOW_S + 1).allow);
+	fixture_stop(&fixture);
+}
+
+TEST(reconnect_resets_breaker)
+{
+	struct fixture fixture;
+
+	begin(&fixture, "local", "auto");
+	run_second(&fixture, NOW_S, 100, 100);
+	assert_false(check(&fixture, NOW_S + 1).allow);
+	fixture.config.controller_timeout_ms =
+	    600000; /* The agent no longer counts as disconnected. */
+	local_breaker_tick(fixture.breakers, (NOW_S + 2) * NS_PER_S);
+	assert_true(check(&fixture, NOW_S + 2).allow);
 	fixture_stop(&fixture);
 }
 
@@ -270,12 +254,10 @@ set_row(struct fixture *fixture, uint64_t revision, const char *fields)
 	    "\"mode\":\"auto\",\"generation\":3,\"spec\":{},%s}}]", fields));
 }
 
-static void
-run_of_failures_trips_without_controllers(void **state)
+TEST(run_of_failures_trips_without_controllers)
 {
 	struct fixture fixture;
 
-	UNUSED(state);
 	begin(&fixture, "hold", "auto");
 	report(&fixture, 0, 4, NOW_S);
 	assert_true(check(&fixture, NOW_S).allow);
@@ -294,12 +276,10 @@ run_of_failures_trips_without_controllers(void **state)
 	fixture_stop(&fixture);
 }
 
-static void
-collector_counts_trip_after_a_second(void **state)
+TEST(collector_counts_trip_after_a_second)
 {
 	struct fixture fixture;
 
-	UNUSED(state);
 	begin(&fixture, "hold", "auto");
 	local_trip_add_counts(fixture.breakers, STR(KEY), 9, 0, clock_wall_ns());
 	local_trip_add_counts(fixture.breakers, STR(KEY), 0, 9, clock_wall_ns());
@@ -308,8 +288,7 @@ collector_counts_trip_after_a_second(void **state)
 	fixture_stop(&fixture);
 }
 
-static void
-trip_yields_to_the_operator_and_the_controllers(void **state)
+TEST(trip_yields_to_the_operator_and_the_controllers)
 {
 	static const char *const rows[] = {
 		"\"mode\":\"forced_closed\"",
@@ -322,7 +301,6 @@ trip_yields_to_the_operator_and_the_controllers(void **state)
 	};
 	struct fixture fixture;
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
 		begin(&fixture, "hold", "auto");
 		set_row(&fixture, 5, rows[i]);
@@ -332,12 +310,10 @@ trip_yields_to_the_operator_and_the_controllers(void **state)
 	}
 }
 
-static void
-agent_probes_in_its_turn_and_recovers_before_the_fleet(void **state)
+TEST(agent_probes_in_its_turn_and_recovers_before_the_fleet)
 {
 	struct fixture fixture;
 
-	UNUSED(state);
 	begin(&fixture, "hold", "auto");
 	fixture.config.disconnect_grace_ms = 60000;
 	set_row(&fixture, 5, arena_printf(fixture.arena, "\"state\":\"open\","
@@ -355,13 +331,11 @@ agent_probes_in_its_turn_and_recovers_before_the_fleet(void **state)
 	fixture_stop(&fixture);
 }
 
-static void
-trip_is_reported_after_the_circuit_has_opened(void **state)
+TEST(trip_is_reported_after_the_circuit_has_opened)
 {
 	struct fixture fixture;
 	struct value buckets;
 
-	UNUSED(state);
 	begin(&fixture, "hold", "auto");
 	report(&fixture, 0, 7, NOW_S);
 	set_row(&fixture, 5, "\"state\":\"open\",\"since\":1900000000000000000");
@@ -374,8 +348,7 @@ trip_is_reported_after_the_circuit_has_opened(void **state)
 	fixture_stop(&fixture);
 }
 
-static void
-trip_needs_a_policy_that_rejects_all_calls(void **state)
+TEST(trip_needs_a_policy_that_rejects_all_calls)
 {
 	static const struct {
 		const char *rule;
@@ -391,7 +364,6 @@ trip_needs_a_policy_that_rejects_all_calls(void **state)
 	};
 	struct arena *arena = arena_new();
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		const struct rego_source source = { .file = "p.rego", .version = REGO_V1,
 			.text = str_from_c(arena_printf(arena, "package p\n%s", cases[i].rule)) };
@@ -412,14 +384,12 @@ trip_needs_a_policy_that_rejects_all_calls(void **state)
 	arena_free(arena);
 }
 
-static void
-new_schedule_has_no_missed_turns(void **state)
+TEST(new_schedule_has_no_missed_turns)
 {
 	const struct breaker_settings settings = { .open_ms = 5000 };
 	struct trip_schedule schedule = { .since_ns = NS_PER_S, .cycle_ns = 35 * NS_PER_S };
 	struct trip trip = { .last_failed = true };
 
-	UNUSED(state);
 	trip_advance(&trip, &settings, &schedule, 3 * NS_PER_S);
 	assert_int_equal(trip_next_probe_ns(&trip), INT64_MAX);
 	schedule.first_ns = 70 * NS_PER_S;
@@ -429,13 +399,11 @@ new_schedule_has_no_missed_turns(void **state)
 	trip_fini(&trip);
 }
 
-static void
-random_failures_rarely_trip(void **state)
+TEST(random_failures_rarely_trip)
 {
 	const struct breaker_settings settings = { .trip_failures = 5 };
 	unsigned trips = 0;
 
-	UNUSED(state);
 	/* Each run is ten minutes at 10 calls/s. A fixed threshold trips 37 times in each. */
 	for (uint64_t run = 0; run < 100; run++) {
 		struct trip trip = { 0 };
@@ -454,13 +422,11 @@ random_failures_rarely_trip(void **state)
 }
 
 /* The averages have forgotten the first burst of failures when the second one begins. */
-static void
-partial_failure_that_returns_does_not_trip(void **state)
+TEST(partial_failure_that_returns_does_not_trip)
 {
 	const struct breaker_settings settings = { .trip_failures = 5 };
 	struct trip trip = { 0 };
 
-	UNUSED(state);
 	for (int i = 0; i < 40; i++)
 		assert_false(trip_record(&trip, &settings, i % 4 == 0, i % 4 != 0, NS_PER_S));
 	assert_false(trip_record(&trip, &settings, 5000, 0, 10 * NS_PER_S));
@@ -469,14 +435,12 @@ partial_failure_that_returns_does_not_trip(void **state)
 	assert_true(trip_record(&trip, &settings, 0, 5, 90 * NS_PER_S));
 }
 
-static void
-probing_continues_after_an_overloaded_or_lost_probe(void **state)
+TEST(probing_continues_after_an_overloaded_or_lost_probe)
 {
 	struct outcome outcome = { .error = true, .overload = true, .count = 1 };
 	int64_t probe_ns = (NOW_S + 4) * NS_PER_S;
 	struct fixture fixture;
 
-	UNUSED(state);
 	begin(&fixture, "hold", "auto");
 	report(&fixture, 0, 5, NOW_S);
 	local_trip_refresh(fixture.breakers, probe_ns);
@@ -494,15 +458,13 @@ probing_continues_after_an_overloaded_or_lost_probe(void **state)
 }
 
 /* Its demand makes the controllers reassign the turns. Without them, it probes by itself. */
-static void
-new_agent_without_a_turn_is_not_stuck(void **state)
+TEST(new_agent_without_a_turn_is_not_stuck)
 {
 	struct fixture fixture;
 	struct admission_result result;
 	struct value buckets;
 	uint64_t rejected = 0;
 
-	UNUSED(state);
 	begin(&fixture, "hold", "auto");
 	fixture.config.disconnect_grace_ms = 60000;
 	set_row(&fixture, 5, "\"state\":\"open\",\"since\":1900000000000000000,"
@@ -520,8 +482,7 @@ new_agent_without_a_turn_is_not_stuck(void **state)
 	fixture_stop(&fixture);
 }
 
-static void
-agent_without_a_turn_or_a_failure_probes_once(void **state)
+TEST(agent_without_a_turn_or_a_failure_probes_once)
 {
 	static const struct {
 		const char *mode;
@@ -537,7 +498,6 @@ agent_without_a_turn_or_a_failure_probes_once(void **state)
 	};
 	struct fixture fixture;
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		unsigned allowed = 0;
 
@@ -561,35 +521,4 @@ agent_without_a_turn_or_a_failure_probes_once(void **state)
 		assert_int_equal(allowed, cases[i].allowed);
 		fixture_stop(&fixture);
 	}
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(
-		    disconnected_agent_opens_on_error_rate),
-		cmocka_unit_test(
-		    failed_probes_double_open_time),
-		cmocka_unit_test(successful_probes_close_breaker),
-		cmocka_unit_test(one_success_does_not_end_a_partial_failure),
-		cmocka_unit_test(unexpired_controller_state_takes_precedence),
-		cmocka_unit_test(failures_below_threshold_keep_breaker_closed),
-		cmocka_unit_test(breaker_is_inactive_in_other_modes),
-		cmocka_unit_test(reconnect_resets_breaker),
-		cmocka_unit_test(run_of_failures_trips_without_controllers),
-		cmocka_unit_test(collector_counts_trip_after_a_second),
-		cmocka_unit_test(trip_yields_to_the_operator_and_the_controllers),
-		cmocka_unit_test(agent_probes_in_its_turn_and_recovers_before_the_fleet),
-		cmocka_unit_test(trip_is_reported_after_the_circuit_has_opened),
-		cmocka_unit_test(trip_needs_a_policy_that_rejects_all_calls),
-		cmocka_unit_test(new_schedule_has_no_missed_turns),
-		cmocka_unit_test(random_failures_rarely_trip),
-		cmocka_unit_test(partial_failure_that_returns_does_not_trip),
-		cmocka_unit_test(probing_continues_after_an_overloaded_or_lost_probe),
-		cmocka_unit_test(new_agent_without_a_turn_is_not_stuck),
-		cmocka_unit_test(agent_without_a_turn_or_a_failure_probes_once),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -136,10 +136,8 @@ static const struct {
 	    "}\n", 120, 120, "open", "policy", "", "open" },
 };
 
-static void
-policy_decides_local_breaker(void **state)
+TEST(policy_decides_local_breaker)
 {
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		struct test_case test;
 		const char *got, *want;
@@ -162,12 +160,10 @@ policy_decides_local_breaker(void **state)
 	}
 }
 
-static void
-policy_runs_only_when_closed_with_enough_calls(void **state)
+TEST(policy_runs_only_when_closed_with_enough_calls)
 {
 	struct test_case test;
 
-	UNUSED(state);
 	begin(&test, RULES "open := true");
 	run_second(&test, 19, 19); /* BREAKER_QUORUM_VOLUME is 20. */
 	fixture_run_for(&test.fixture, 50);
@@ -183,15 +179,13 @@ policy_runs_only_when_closed_with_enough_calls(void **state)
 	fixture_stop(&test.fixture);
 }
 
-static void
-old_failures_do_not_reopen_breaker(void **state)
+TEST(old_failures_do_not_reopen_breaker)
 {
 	struct test_case test;
 	struct admission_result result;
 	bool stale;
 	int i;
 
-	UNUSED(state);
 	begin(&test, RULES "open if input.metrics.error_rate > 0.1\n");
 	run_second(&test, 200, 200);
 	fixture_run_until(&test.fixture, has_verdict);
@@ -214,13 +208,11 @@ old_failures_do_not_reopen_breaker(void **state)
 	fixture_stop(&test.fixture);
 }
 
-static void
-verdict_after_override_is_dropped(void **state)
+TEST(verdict_after_override_is_dropped)
 {
 	struct test_case test;
 	struct fixture *fixture = &test.fixture;
 
-	UNUSED(state);
 	begin(&test, RULES "open := true");
 	run_second(&test, 200, 200); /* The verdict is still pending. */
 	fixture_set_state(fixture, 6,
@@ -230,20 +222,4 @@ verdict_after_override_is_dropped(void **state)
 	assert_true(metric_value(fixture->runtime->metrics, METRIC_LOCAL_OPENS,
 	    KEY, NULL) == 0);
 	fixture_stop(fixture);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(policy_decides_local_breaker),
-		cmocka_unit_test(
-		    policy_runs_only_when_closed_with_enough_calls),
-		cmocka_unit_test(
-		    old_failures_do_not_reopen_breaker),
-		cmocka_unit_test(
-		    verdict_after_override_is_dropped),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

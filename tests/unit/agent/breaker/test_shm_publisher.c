@@ -110,14 +110,30 @@ sum(struct value buckets, const char *name)
 
 /* -- Circuit table ---------------------------------------------------------- */
 
-static void
-table_mirrors_admission_results(void **state)
+TEST(saved_state_is_published_at_start)
+{
+	struct regent_circuit_decision answer;
+	struct application app = { .circuit = NULL };
+	struct fixture *fixture = &app.fixture;
+
+	begin(&app);
+	put(&app, 3, "\"state\":\"open\",\"since\":1,"
+	    "\"open_until\":1");
+	assert_false(check(&app).allow);
+	fixture_close(fixture);
+	fixture_open(fixture);
+	answer = check(&app);
+	assert_false(answer.allow);
+	assert_int_equal(answer.state, REGENT_CIRCUIT_OPEN);
+	end(&app);
+}
+
+TEST(table_mirrors_admission_results)
 {
 	struct regent_circuit_decision answer;
 	struct regent_circuit_status status;
 	struct application app;
 
-	UNUSED(state);
 	begin(&app);
 	assert_int_equal(check(&app).state, REGENT_CIRCUIT_CLOSED);
 	put(&app, 3, arena_printf(app.fixture.arena, "\"state\":\"open\","
@@ -160,15 +176,13 @@ read_limit(struct application *app)
 }
 
 /* An emergency stop reaches the agent's components as `forced_closed`. */
-static void
-table_has_the_limit_only_while_it_is_enforced(void **state)
+TEST(table_has_the_limit_only_while_it_is_enforced)
 {
 	static const char *const passive[] = { "\"mode\":\"forced_closed\"",
 		"\"spec\":{\"mode\":\"observe\"}" };
 	struct application app;
 	uint32_t limit;
 
-	UNUSED(state);
 	begin(&app);
 	limit = fixture_overload(&app.fixture, KEY);
 	assert_int_not_equal(limit, 0);
@@ -182,12 +196,10 @@ table_has_the_limit_only_while_it_is_enforced(void **state)
 }
 
 /* An agent that lost its disk keeps its predecessor's table until it has synced. */
-static void
-agent_without_state_keeps_old_table(void **state)
+TEST(agent_without_state_keeps_old_table)
 {
 	struct application app;
 
-	UNUSED(state);
 	begin(&app);
 	put(&app, 3, arena_printf(app.fixture.arena, "\"state\":\"open\","
 	    "\"open_until\":%lld",
@@ -214,12 +226,10 @@ reports_a_limit(struct fixture *fixture)
 	    value_object_from(NULL, 0), fixture->arena), "limited").len != 0;
 }
 
-static void
-circuit_without_a_slot_is_reported(void **state)
+TEST(circuit_without_a_slot_is_reported)
 {
 	struct application app;
 
-	UNUSED(state);
 	begin(&app);
 	assert_false(reports_a_limit(&app.fixture));
 	fixture_set_state(&app.fixture, 3, arena_printf(app.fixture.arena,
@@ -232,13 +242,11 @@ circuit_without_a_slot_is_reported(void **state)
 
 /* -- Outcome rings ---------------------------------------------------------- */
 
-static void
-ring_outcomes_are_counted(void **state)
+TEST(ring_outcomes_are_counted)
 {
 	struct regent_circuit_decision answer;
 	struct application app;
 
-	UNUSED(state);
 	begin(&app);
 	answer = check(&app);
 	report(&app, &answer, REGENT_CALL_OK);
@@ -261,8 +269,7 @@ ring_outcomes_are_counted(void **state)
 	end(&app);
 }
 
-static void
-latencies_arrive_in_their_bucket(void **state)
+TEST(latencies_arrive_in_their_bucket)
 {
 	struct regent_circuit_decision answer;
 	struct value buckets, pairs;
@@ -270,7 +277,6 @@ latencies_arrive_in_their_bucket(void **state)
 	uint32_t n = 0;
 	double us;
 
-	UNUSED(state);
 	begin(&app);
 	answer = check(&app);
 	for (us = 1.5; us < 1e9; us *= 1.7)
@@ -289,13 +295,11 @@ latencies_arrive_in_their_bucket(void **state)
 	end(&app);
 }
 
-static void
-reports_of_an_old_generation_are_stale(void **state)
+TEST(reports_of_an_old_generation_are_stale)
 {
 	struct regent_circuit_decision answer;
 	struct application app;
 
-	UNUSED(state);
 	begin(&app);
 	answer = check(&app);
 	put(&app, 3, "\"generation\":9");
@@ -307,14 +311,12 @@ reports_of_an_old_generation_are_stale(void **state)
 	end(&app);
 }
 
-static void
-truncated_ring_is_recreated(void **state)
+TEST(truncated_ring_is_recreated)
 {
 	struct regent_circuit_decision answer;
 	struct application app;
 	unsigned i;
 
-	UNUSED(state);
 	begin(&app);
 	assert_int_equal(truncate(arena_printf(app.fixture.arena,
 	    "%s/ring.%u", app.fixture.config.shm_dir, geteuid()), 0), 0);
@@ -334,13 +336,11 @@ truncated_ring_is_recreated(void **state)
 	end(&app);
 }
 
-static void
-removed_files_are_recreated(void **state)
+TEST(removed_files_are_recreated)
 {
 	struct regent_circuit_decision answer;
 	struct application app;
 
-	UNUSED(state);
 	begin(&app);
 	assert_int_equal(unlink(arena_printf(app.fixture.arena,
 	    "%s/ring.%u", app.fixture.config.shm_dir, geteuid())), 0);
@@ -396,12 +396,10 @@ all_probes(struct application *app)
 	return allowed;
 }
 
-static void
-active_ring_gets_permits_immediately(void **state)
+TEST(active_ring_gets_permits_immediately)
 {
 	struct application app;
 
-	UNUSED(state);
 	begin(&app);
 	mark_ring_active(&app);
 	put(&app, 3, HALF_OPEN);
@@ -412,13 +410,11 @@ active_ring_gets_permits_immediately(void **state)
 	end(&app);
 }
 
-static void
-idle_ring_gets_permits_on_demand(void **state)
+TEST(idle_ring_gets_permits_on_demand)
 {
 	struct application app;
 	unsigned i, allowed = 0;
 
-	UNUSED(state);
 	begin(&app);
 	put(&app, 3, HALF_OPEN);
 	for (i = 0; i < 10; i++) {
@@ -432,12 +428,10 @@ idle_ring_gets_permits_on_demand(void **state)
 	end(&app);
 }
 
-static void
-unused_reservations_are_reclaimed(void **state)
+TEST(unused_reservations_are_reclaimed)
 {
 	struct application app;
 
-	UNUSED(state);
 	begin(&app);
 	mark_ring_active(&app);
 	put(&app, 3, HALF_OPEN);
@@ -449,13 +443,11 @@ unused_reservations_are_reclaimed(void **state)
 }
 
 /* A denial is drained after the breaker became half-open, but before the table shows it. */
-static void
-local_probe_survives_a_lagging_table(void **state)
+TEST(local_probe_survives_a_lagging_table)
 {
 	struct regent_circuit_decision answer;
 	struct application app;
 
-	UNUSED(state);
 	begin(&app);
 	for (int i = 0; i < 5; i++) {
 		answer = check(&app);
@@ -472,14 +464,12 @@ local_probe_survives_a_lagging_table(void **state)
 	end(&app);
 }
 
-static void
-probe_results_are_reported_separately(void **state)
+TEST(probe_results_are_reported_separately)
 {
 	struct regent_circuit_decision answer;
 	struct value buckets;
 	struct application app;
 
-	UNUSED(state);
 	begin(&app);
 	mark_ring_active(&app);
 	put(&app, 3, HALF_OPEN);
@@ -496,13 +486,11 @@ probe_results_are_reported_separately(void **state)
 }
 
 /* The caller rejects the call for another reason, so its permit is free at once. */
-static void
-rejected_probe_releases_permit(void **state)
+TEST(rejected_probe_releases_permit)
 {
 	struct regent_circuit_decision answer;
 	struct application app;
 
-	UNUSED(state);
 	begin(&app);
 	mark_ring_active(&app);
 	put(&app, 3, HALF_OPEN);
@@ -516,13 +504,11 @@ rejected_probe_releases_permit(void **state)
 	end(&app);
 }
 
-static void
-unreported_probe_permit_expires(void **state)
+TEST(unreported_probe_permit_expires)
 {
 	struct application app;
 	int64_t end_ns = clock_mono_ns() + 20 * NS_PER_S;
 
-	UNUSED(state);
 	begin(&app);
 	mark_ring_active(&app);
 	put(&app, 3, HALF_OPEN_FOR("1000"));
@@ -538,15 +524,13 @@ unreported_probe_permit_expires(void **state)
 
 /* -- Configuration and restart ---------------------------------------------- */
 
-static void
-users_get_a_ring_of_their_own(void **state)
+TEST(users_get_a_ring_of_their_own)
 {
 	static const char *const users[] = { "65534", "65534" };
 	struct diag diag = { 0 };
 	struct fixture fixture;
 	struct stat st;
 
-	UNUSED(state);
 	fixture_start(&fixture, 0);
 	fixture.config.shm_dir = circuit_dir(&fixture);
 	fixture.config.circuit_users = (struct config_list){
@@ -564,14 +548,12 @@ users_get_a_ring_of_their_own(void **state)
 	fixture_stop(&fixture);
 }
 
-static void
-unknown_user_is_named_in_error(void **state)
+TEST(unknown_user_is_named_in_error)
 {
 	static const char *const users[] = { "no-such-user" };
 	struct diag diag = { 0 };
 	struct fixture fixture;
 
-	UNUSED(state);
 	fixture_start(&fixture, 0);
 	fixture.config.shm_dir = circuit_dir(&fixture);
 	fixture.config.circuit_users = (struct config_list){
@@ -582,34 +564,12 @@ unknown_user_is_named_in_error(void **state)
 	fixture_stop(&fixture);
 }
 
-static void
-saved_state_is_published_at_start(void **state)
-{
-	struct regent_circuit_decision answer;
-	struct application app = { .circuit = NULL };
-	struct fixture *fixture = &app.fixture;
-
-	UNUSED(state);
-	begin(&app);
-	put(&app, 3, "\"state\":\"open\",\"since\":1,"
-	    "\"open_until\":1");
-	assert_false(check(&app).allow);
-	fixture_close(fixture);
-	fixture_open(fixture);
-	answer = check(&app);
-	assert_false(answer.allow);
-	assert_int_equal(answer.state, REGENT_CIRCUIT_OPEN);
-	end(&app);
-}
-
-static void
-denials_count_as_demand_on_the_target(void **state)
+TEST(denials_count_as_demand_on_the_target)
 {
 	struct application app;
 	struct value buckets;
 	uint64_t rejected = 0;
 
-	UNUSED(state);
 	begin(&app);
 	fixture_set_state(&app.fixture, 3, "[{\"kind\":\"circuit\",\"key\":\"" KEY "\","
 	    "\"value\":{\"mode\":\"auto\",\"state\":\"open\",\"generation\":3,"
@@ -626,37 +586,4 @@ denials_count_as_demand_on_the_target(void **state)
 			rejected += wire_u64_or(buckets.items[i], "rejected", 0);
 	assert_int_equal(rejected, 7);
 	end(&app);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(
-		    saved_state_is_published_at_start),
-		cmocka_unit_test(table_mirrors_admission_results),
-		cmocka_unit_test(table_has_the_limit_only_while_it_is_enforced),
-		cmocka_unit_test(
-		    agent_without_state_keeps_old_table),
-		cmocka_unit_test(circuit_without_a_slot_is_reported),
-		cmocka_unit_test(ring_outcomes_are_counted),
-		cmocka_unit_test(latencies_arrive_in_their_bucket),
-		cmocka_unit_test(reports_of_an_old_generation_are_stale),
-		cmocka_unit_test(truncated_ring_is_recreated),
-		cmocka_unit_test(removed_files_are_recreated),
-		cmocka_unit_test(active_ring_gets_permits_immediately),
-		cmocka_unit_test(
-		    idle_ring_gets_permits_on_demand),
-		cmocka_unit_test(
-		    unused_reservations_are_reclaimed),
-		cmocka_unit_test(local_probe_survives_a_lagging_table),
-		cmocka_unit_test(probe_results_are_reported_separately),
-		cmocka_unit_test(rejected_probe_releases_permit),
-		cmocka_unit_test(unreported_probe_permit_expires),
-		cmocka_unit_test(users_get_a_ring_of_their_own),
-		cmocka_unit_test(unknown_user_is_named_in_error),
-		cmocka_unit_test(denials_count_as_demand_on_the_target),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

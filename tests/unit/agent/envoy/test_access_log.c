@@ -126,8 +126,7 @@ encode_and_decode(struct buf *out, const struct entry_spec *spec)
 	return entry;
 }
 
-static void
-only_upstream_failures_are_errors(void **state)
+TEST(only_upstream_failures_are_errors)
 {
 	static const struct {
 		struct entry_spec spec;
@@ -169,7 +168,6 @@ only_upstream_failures_are_errors(void **state)
 	};
 	struct buf out = { 0 };
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
 		struct outcome outcome =
 		    encode_and_decode(&out, &rows[i].spec).outcome;
@@ -182,14 +180,12 @@ only_upstream_failures_are_errors(void **state)
 	buf_fini(&out);
 }
 
-static void
-duration_excludes_client_time(void **state)
+TEST(duration_excludes_client_time)
 {
 	struct entry_spec spec = { .cluster = "a", .code = 200, .started_ms = 1500,
 		.ended_ms = 1750 };
 	struct buf out = { 0 };
 
-	UNUSED(state);
 	assert_true(encode_and_decode(&out, &spec).outcome.duration_ms == 250);
 	buf_clear(&out);
 	spec.ended_ms = 0;
@@ -200,16 +196,75 @@ duration_excludes_client_time(void **state)
 	buf_fini(&out);
 }
 
+TEST(nginx_and_haproxy_lines_are_classified)
+{
+	static const struct {
+		const char *line, *expected;
+		unsigned attempts;
+		double ms;
+	} rows[] = {
+		{ "<190>x regent: nginx|a|3|403|1|403|0.020", "good", 1, 20 },
+		{ "regent: nginx|a|3|200|0|502, 200|0.001, 1.250", "good", 2, 1251 },
+		{ "regent: nginx|a|3|502|0|502|0.000", "error", 1, 0 },
+		{ "regent: nginx|a|3|503|1|503|0.000", "overload", 1, 0 },
+		{ "regent: nginx|a|3|499|0|-|1.000", "neutral", 1, 1000 },
+		{ "regent: nginx|a|3|503|0|-|-", "neutral", 1, -1 },
+		{ "regent: haproxy|a|3|200|-|--|5|90|+2|probe\n", "good", 3, 5 },
+		{ "regent: haproxy|a|3|429|-|--|5|6|0|-\n", "overload", 1, 5 },
+		{ "regent: haproxy|a|3|200|-|SD|5|6|0|-\n", "error", 1, 5 },
+		{ "regent: haproxy|a|3|503|-|CC|-1|6|0|-\n", "neutral", 1, 6 },
+		{ "regent: haproxy|a|3|503|-|LR|-1|0|0|open\n", "rejected", 0, -1 },
+	};
+	struct reported_outcome report;
+	const struct outcome *o = &report.outcome;
+
+	for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
+		assert_true(proxy_log_parse(str_from_c(rows[i].line), &report));
+		assert_string_equal(o->overload ? "overload" : o->error ? "error" : o->rejected ?
+		    "rejected" : o->neutral ? "neutral" : "good", rows[i].expected);
+		assert_int_equal(o->attempts, rows[i].attempts);
+		assert_true(o->duration_ms == rows[i].ms);
+		assert_int_equal(report.generation, o->rejected ? 0 : 3);
+	}
+	assert_true(proxy_log_parse(STR("<1>regent: target|a|502|1.020"), &report));
+	assert_true(report.object == ROW_TARGET && o->error && o->duration_ms == 1020);
+	assert_true(proxy_log_parse(STR("regent: target|a|-1|7\n"), &report));
+	assert_true(!o->error && o->duration_ms == 7);
+	assert_false(proxy_log_parse(STR("regent: target|a|200|0.x"), &report));
+	assert_false(proxy_log_parse(STR("regent: nginx|a|3"), &report));
+	assert_false(proxy_log_parse(STR("x regent: nginx|a|3|502|0|502|0.000"), &report));
+}
+
+TEST(reported_retries_spend_the_budget)
+{
+	const struct call_settings settings = { .retry_budget = { true, 0.1, 0.5 } };
+	struct retry_budget budget = { 0 };
+	unsigned total = 0;
+
+	/* While no retries are used, concurrent requests do not compete for them. */
+	for (unsigned i = 0; i < 100; i++)
+		assert_int_equal(retry_budget_grant(&budget, &settings, 3, 1), 3);
+	/* Those grants are never reported, and have expired when the outage begins. */
+	for (unsigned i = 0; i < 3000; i++) {
+		uint32_t n = retry_budget_grant(&budget, &settings, 3, 11 + i / 100);
+
+		retry_budget_settle(&budget, n, n, 11 + i / 100);
+		total += n;
+	}
+	assert_in_range(total, 295, 305);
+	assert_int_equal(retry_budget_grant(&budget, &settings, 3, 99), 3);
+	assert_int_equal(retry_budget_grant(&budget, &settings, 3, 99), 2);
+	assert_int_equal(retry_budget_grant(&budget, &settings, 3, 99), 0);
+}
+
 /* The samples come from Envoy 1.39: one allowed request and one that the agent
  * denied. */
-static void
-recorded_envoy_entries_decode(void **state)
+TEST(recorded_envoy_entries_decode)
 {
 	static const char *const names[] = { "asked", "denied" };
 	const char *top = getenv("srcdir");
 	struct access_log_entry entry;
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(names); i++) {
 		struct buf path = { 0 }, message = { 0 };
 
@@ -264,8 +319,7 @@ count(struct fixture *fixture, const char *key, const char *field,
 	return n;
 }
 
-static void
-entry_is_attributed_to_its_circuit(void **state)
+TEST(entry_is_attributed_to_its_circuit)
 {
 	static const char *const routes[] = { "/cart=cart" };
 	static const char *const clusters[] = { "out|80||p=payments" };
@@ -286,7 +340,6 @@ entry_is_attributed_to_its_circuit(void **state)
 	};
 	struct fixture fixture;
 
-	UNUSED(state);
 	fixture_start(&fixture, 0);
 	fixture.config.authz_routes = (struct config_list){
 		(const char **)routes, ARRAY_LEN(routes) };
@@ -313,85 +366,4 @@ entry_is_attributed_to_its_circuit(void **state)
 	assert_int_equal(count(&fixture, "eu/shop/circuit/payments", "rejected",
 	    &(struct entry_spec){ .tag = "payments", .flag = DENIED }), 0);
 	fixture_stop(&fixture);
-}
-
-static void
-nginx_and_haproxy_lines_are_classified(void **state)
-{
-	static const struct {
-		const char *line, *expected;
-		unsigned attempts;
-		double ms;
-	} rows[] = {
-		{ "<190>x regent: nginx|a|3|403|1|403|0.020", "good", 1, 20 },
-		{ "regent: nginx|a|3|200|0|502, 200|0.001, 1.250", "good", 2, 1251 },
-		{ "regent: nginx|a|3|502|0|502|0.000", "error", 1, 0 },
-		{ "regent: nginx|a|3|503|1|503|0.000", "overload", 1, 0 },
-		{ "regent: nginx|a|3|499|0|-|1.000", "neutral", 1, 1000 },
-		{ "regent: nginx|a|3|503|0|-|-", "neutral", 1, -1 },
-		{ "regent: haproxy|a|3|200|-|--|5|90|+2|probe\n", "good", 3, 5 },
-		{ "regent: haproxy|a|3|429|-|--|5|6|0|-\n", "overload", 1, 5 },
-		{ "regent: haproxy|a|3|200|-|SD|5|6|0|-\n", "error", 1, 5 },
-		{ "regent: haproxy|a|3|503|-|CC|-1|6|0|-\n", "neutral", 1, 6 },
-		{ "regent: haproxy|a|3|503|-|LR|-1|0|0|open\n", "rejected", 0, -1 },
-	};
-	struct reported_outcome report;
-	const struct outcome *o = &report.outcome;
-
-	UNUSED(state);
-	for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
-		assert_true(proxy_log_parse(str_from_c(rows[i].line), &report));
-		assert_string_equal(o->overload ? "overload" : o->error ? "error" : o->rejected ?
-		    "rejected" : o->neutral ? "neutral" : "good", rows[i].expected);
-		assert_int_equal(o->attempts, rows[i].attempts);
-		assert_true(o->duration_ms == rows[i].ms);
-		assert_int_equal(report.generation, o->rejected ? 0 : 3);
-	}
-	assert_true(proxy_log_parse(STR("<1>regent: target|a|502|1.020"), &report));
-	assert_true(report.object == ROW_TARGET && o->error && o->duration_ms == 1020);
-	assert_true(proxy_log_parse(STR("regent: target|a|-1|7\n"), &report));
-	assert_true(!o->error && o->duration_ms == 7);
-	assert_false(proxy_log_parse(STR("regent: target|a|200|0.x"), &report));
-	assert_false(proxy_log_parse(STR("regent: nginx|a|3"), &report));
-	assert_false(proxy_log_parse(STR("x regent: nginx|a|3|502|0|502|0.000"), &report));
-}
-
-static void
-reported_retries_spend_the_budget(void **state)
-{
-	const struct call_settings settings = { .retry_budget = { true, 0.1, 0.5 } };
-	struct retry_budget budget = { 0 };
-	unsigned total = 0;
-
-	UNUSED(state);
-	/* While no retries are used, concurrent requests do not compete for them. */
-	for (unsigned i = 0; i < 100; i++)
-		assert_int_equal(retry_budget_grant(&budget, &settings, 3, 1), 3);
-	/* Those grants are never reported, and have expired when the outage begins. */
-	for (unsigned i = 0; i < 3000; i++) {
-		uint32_t n = retry_budget_grant(&budget, &settings, 3, 11 + i / 100);
-
-		retry_budget_settle(&budget, n, n, 11 + i / 100);
-		total += n;
-	}
-	assert_in_range(total, 295, 305);
-	assert_int_equal(retry_budget_grant(&budget, &settings, 3, 99), 3);
-	assert_int_equal(retry_budget_grant(&budget, &settings, 3, 99), 2);
-	assert_int_equal(retry_budget_grant(&budget, &settings, 3, 99), 0);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(only_upstream_failures_are_errors),
-		cmocka_unit_test(duration_excludes_client_time),
-		cmocka_unit_test(nginx_and_haproxy_lines_are_classified),
-		cmocka_unit_test(reported_retries_spend_the_budget),
-		cmocka_unit_test(recorded_envoy_entries_decode),
-		cmocka_unit_test(
-		    entry_is_attributed_to_its_circuit),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -48,72 +48,6 @@ header(const struct opa_authz_result *ruling, const char *name)
 }
 
 static void
-open_circuit_denies_with_reason(void **state)
-{
-	struct fixture fixture;
-	struct opa_authz_result ruling;
-
-	UNUSED(state);
-	begin(&fixture);
-	fixture_set_state(&fixture, 2,
-	    arena_printf(fixture.arena,
-		"[" ROW("payments",
-		    "\"state\":\"open\",\"open_until\":%lld") "]",
-		(long long)(clock_wall_ns() + 3600 * NS_PER_S)));
-	ruling = check(&fixture, "payments", "", "/");
-	assert_true(ruling.denied);
-	assert_int_equal(ruling.status, 503);
-	assert_string_equal(header(&ruling, "retry-after"), "3600");
-	assert_true(str_eq_c(ruling.body, "{\"circuit\":\"payments\",\"reason\":"
-	    "\"the circuit is open\",\"state\":\"open\"}\n"));
-	fixture_stop(&fixture);
-}
-
-static void
-closed_circuit_allows_with_settings(void **state)
-{
-	struct fixture fixture;
-	struct opa_authz_result ruling;
-
-	UNUSED(state);
-	begin(&fixture);
-	fixture_set_state(&fixture, 2, "[" ROW("payments", "\"state\":\"closed\","
-	    "\"settings\":{\"timeout\":\"250ms\",\"retries\":0,\"x\":1}") "]");
-	ruling = check(&fixture, "payments", "", "/");
-	assert_false(ruling.denied);
-	assert_int_equal(ruling.lists[OPA_HEADERS].n, 2);
-	assert_string_equal(header(&ruling, "x-envoy-upstream-rq-timeout-ms"),
-	    "250");
-	assert_string_equal(header(&ruling, "x-envoy-max-retries"), "0");
-	fixture_stop(&fixture);
-}
-
-static void
-half_open_circuit_admits_probes(void **state)
-{
-	struct fixture fixture;
-	unsigned passed = 0;
-
-	UNUSED(state);
-	begin(&fixture);
-	fixture_set_state(&fixture, 2,
-	    "[" ROW("payments",
-		"\"state\":\"half_open\","
-		"\"permits\":{\"agents\":{\"a1\":2},\"total\":2,\"probe_ms\":60000}") "]");
-	for (unsigned i = 0; i < 10; i++) {
-		struct opa_authz_result ruling = check(&fixture, "payments", "",
-		    "/");
-
-		passed += !ruling.denied;
-		if (ruling.denied)
-			assert_string_equal(header(&ruling, "retry-after"),
-			    "1");
-	}
-	assert_int_equal(passed, 2);
-	fixture_stop(&fixture);
-}
-
-static void
 end_call(struct fixture *fixture)
 {
 	const struct reported_outcome logged = { .object = ROW_CIRCUIT, .name = STR("payments"),
@@ -125,10 +59,8 @@ end_call(struct fixture *fixture)
 }
 
 /* A proxy that logs no outcomes would never give up its places. */
-static void
-concurrency_limit_denies_only_if_outcomes_are_logged(void **state)
+TEST(concurrency_limit_denies_only_if_outcomes_are_logged)
 {
-	UNUSED(state);
 	for (int logs = 0; logs <= 1; logs++) {
 		struct fixture fixture;
 		struct opa_authz_result ruling;
@@ -155,8 +87,103 @@ concurrency_limit_denies_only_if_outcomes_are_logged(void **state)
 	}
 }
 
-static void
-routes_select_circuit(void **state)
+TEST(open_circuit_denies_with_reason)
+{
+	struct fixture fixture;
+	struct opa_authz_result ruling;
+
+	begin(&fixture);
+	fixture_set_state(&fixture, 2,
+	    arena_printf(fixture.arena,
+		"[" ROW("payments",
+		    "\"state\":\"open\",\"open_until\":%lld") "]",
+		(long long)(clock_wall_ns() + 3600 * NS_PER_S)));
+	ruling = check(&fixture, "payments", "", "/");
+	assert_true(ruling.denied);
+	assert_int_equal(ruling.status, 503);
+	assert_string_equal(header(&ruling, "retry-after"), "3600");
+	assert_true(str_eq_c(ruling.body, "{\"circuit\":\"payments\",\"reason\":"
+	    "\"the circuit is open\",\"state\":\"open\"}\n"));
+	fixture_stop(&fixture);
+}
+
+TEST(closed_circuit_allows_with_settings)
+{
+	struct fixture fixture;
+	struct opa_authz_result ruling;
+
+	begin(&fixture);
+	fixture_set_state(&fixture, 2, "[" ROW("payments", "\"state\":\"closed\","
+	    "\"settings\":{\"timeout\":\"250ms\",\"retries\":0,\"x\":1}") "]");
+	ruling = check(&fixture, "payments", "", "/");
+	assert_false(ruling.denied);
+	assert_int_equal(ruling.lists[OPA_HEADERS].n, 2);
+	assert_string_equal(header(&ruling, "x-envoy-upstream-rq-timeout-ms"),
+	    "250");
+	assert_string_equal(header(&ruling, "x-envoy-max-retries"), "0");
+	fixture_stop(&fixture);
+}
+
+TEST(half_open_circuit_admits_probes)
+{
+	struct fixture fixture;
+	unsigned passed = 0;
+
+	begin(&fixture);
+	fixture_set_state(&fixture, 2,
+	    "[" ROW("payments",
+		"\"state\":\"half_open\","
+		"\"permits\":{\"agents\":{\"a1\":2},\"total\":2,\"probe_ms\":60000}") "]");
+	for (unsigned i = 0; i < 10; i++) {
+		struct opa_authz_result ruling = check(&fixture, "payments", "",
+		    "/");
+
+		passed += !ruling.denied;
+		if (ruling.denied)
+			assert_string_equal(header(&ruling, "retry-after"),
+			    "1");
+	}
+	assert_int_equal(passed, 2);
+	fixture_stop(&fixture);
+}
+
+/* The policy runs first, so only requests that it allows consume a permit. */
+TEST(policy_denial_consumes_no_permit)
+{
+	const struct opa_envoy_route request = { .circuit = STR("payments") };
+	struct opa_authz_result ruling = { .denied = true, .status = 401 };
+	struct fixture fixture;
+
+	begin(&fixture);
+	fixture_set_state(&fixture, 2,
+	    "[" ROW("payments",
+		"\"state\":\"half_open\","
+		"\"permits\":{\"agents\":{\"a1\":1},\"total\":1,\"probe_ms\":60000}") "]");
+	ext_authz_check_circuit(fixture.envoy, fixture.arena, STR(""), &request, &ruling);
+	assert_int_equal(ruling.status, 401);
+	assert_false(check(&fixture, "payments", "", "/").denied);
+	assert_true(check(&fixture, "payments", "", "/").denied);
+	fixture_stop(&fixture);
+}
+
+/* nginx and Envoy decide by the status alone. */
+TEST(http_denial_is_never_2xx_or_5xx)
+{
+	static const unsigned rows[][2] = { { 200, 403 }, { 204, 403 },
+		{ 100, 403 }, { 302, 302 }, { 401, 401 }, { 503, 429 } };
+
+	for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
+		const struct opa_authz_result ruling = { .denied = true,
+			.status = rows[i][0] };
+
+		assert_int_equal(ext_authz_http_status(&ruling), rows[i][1]);
+	}
+	assert_int_equal(ext_authz_http_status(&(struct opa_authz_result){
+			     .status = 403 }),
+	    200);
+}
+
+TEST(routes_select_circuit)
 {
 	static const struct {
 		const char *host, *path, *circuit;
@@ -185,7 +212,6 @@ routes_select_circuit(void **state)
 	struct fixture fixture;
 	char text[64];
 
-	UNUSED(state);
 	begin(&fixture);
 	fixture_set_state(&fixture, 2, "[" ROW("rest", "\"state\":\"open\"") ","
 	    ROW("payments", "\"state\":\"open\"") "," ROW("refunds",
@@ -201,26 +227,22 @@ routes_select_circuit(void **state)
 	fixture_stop(&fixture);
 }
 
-static void
-unknown_circuit_fails_open(void **state)
+TEST(unknown_circuit_fails_open)
 {
 	struct fixture fixture;
 
-	UNUSED(state);
 	begin(&fixture);
 	assert_false(check(&fixture, "nothing", "", "/").denied);
 	assert_false(check(&fixture, "", "", "").denied);
 	fixture_stop(&fixture);
 }
 
-static void
-malformed_route_is_rejected(void **state)
+TEST(malformed_route_is_rejected)
 {
 	static const char *const invalid[] = { "payments", "/pay", "/pay=",
 		"shop=payments", "a=/b", "/a=b,/c=d" };
 	struct str s;
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(invalid); i++)
 		assert_int_equal(agent_route_read(invalid[i], &s, &s, &s, NULL),
 		    ERR_INVAL);
@@ -228,8 +250,7 @@ malformed_route_is_rejected(void **state)
 
 /* The request was recorded from Envoy 1.39, which also accepted the expected
  * responses. */
-static void
-codec_matches_recorded_envoy_messages(void **state)
+TEST(codec_matches_recorded_envoy_messages)
 {
 	const char *top = getenv("srcdir");
 	const struct http_field retry = { "retry-after", "7" };
@@ -240,7 +261,6 @@ codec_matches_recorded_envoy_messages(void **state)
 	struct opa_envoy_route request;
 	struct value input;
 
-	UNUSED(state);
 	buf_printf(&path, "%s/tests/fuzz/corpus/envoy/get",
 	    top == NULL ? "." : top);
 	assert_int_equal(file_read(buf_cstr(&path), 1 << 20, &message, NULL),
@@ -276,64 +296,4 @@ codec_matches_recorded_envoy_messages(void **state)
 	buf_fini(&message);
 	buf_fini(&out);
 	arena_free(arena);
-}
-
-/* The policy runs first, so only requests that it allows consume a permit. */
-static void
-policy_denial_consumes_no_permit(void **state)
-{
-	const struct opa_envoy_route request = { .circuit = STR("payments") };
-	struct opa_authz_result ruling = { .denied = true, .status = 401 };
-	struct fixture fixture;
-
-	UNUSED(state);
-	begin(&fixture);
-	fixture_set_state(&fixture, 2,
-	    "[" ROW("payments",
-		"\"state\":\"half_open\","
-		"\"permits\":{\"agents\":{\"a1\":1},\"total\":1,\"probe_ms\":60000}") "]");
-	ext_authz_check_circuit(fixture.envoy, fixture.arena, STR(""), &request, &ruling);
-	assert_int_equal(ruling.status, 401);
-	assert_false(check(&fixture, "payments", "", "/").denied);
-	assert_true(check(&fixture, "payments", "", "/").denied);
-	fixture_stop(&fixture);
-}
-
-/* nginx and Envoy decide by the status alone. */
-static void
-http_denial_is_never_2xx_or_5xx(void **state)
-{
-	static const unsigned rows[][2] = { { 200, 403 }, { 204, 403 },
-		{ 100, 403 }, { 302, 302 }, { 401, 401 }, { 503, 429 } };
-
-	UNUSED(state);
-	for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
-		const struct opa_authz_result ruling = { .denied = true,
-			.status = rows[i][0] };
-
-		assert_int_equal(ext_authz_http_status(&ruling), rows[i][1]);
-	}
-	assert_int_equal(ext_authz_http_status(&(struct opa_authz_result){
-			     .status = 403 }),
-	    200);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(concurrency_limit_denies_only_if_outcomes_are_logged),
-		cmocka_unit_test(open_circuit_denies_with_reason),
-		cmocka_unit_test(closed_circuit_allows_with_settings),
-		cmocka_unit_test(half_open_circuit_admits_probes),
-		cmocka_unit_test(
-		    policy_denial_consumes_no_permit),
-		cmocka_unit_test(http_denial_is_never_2xx_or_5xx),
-		cmocka_unit_test(routes_select_circuit),
-		cmocka_unit_test(unknown_circuit_fails_open),
-		cmocka_unit_test(malformed_route_is_rejected),
-		cmocka_unit_test(codec_matches_recorded_envoy_messages),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -46,8 +46,7 @@ expect(struct fixture *fixture, const char *layer)
 	buf_fini(&text);
 }
 
-static void
-layer_lists_only_limited_clusters(void **state)
+TEST(layer_lists_only_limited_clusters)
 {
 	static const struct {
 		const char *row, *layer;
@@ -69,7 +68,6 @@ layer_lists_only_limited_clusters(void **state)
 	};
 	struct fixture fixture;
 
-	UNUSED(state);
 	begin(&fixture);
 	expect(&fixture, "");
 	for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
@@ -84,12 +82,10 @@ layer_lists_only_limited_clusters(void **state)
 	fixture_stop(&fixture);
 }
 
-static void
-cluster_maps_by_config_or_unique_name(void **state)
+TEST(cluster_maps_by_config_or_unique_name)
 {
 	struct fixture fixture;
 
-	UNUSED(state);
 	begin(&fixture);
 	fixture_set_state(&fixture, 1, "[" ROW("shop/circuit/payments", OPEN) ","
 	    ROW("bank/circuit/payments", OPEN) "," ROW("shop/circuit/cart",
@@ -97,15 +93,4 @@ cluster_maps_by_config_or_unique_name(void **state)
 	envoy_refresh(fixture.envoy);
 	expect(&fixture, "\"upstream.maintenance_mode.out|80||pay\":100");
 	fixture_stop(&fixture);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(layer_lists_only_limited_clusters),
-		cmocka_unit_test(cluster_maps_by_config_or_unique_name),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -79,12 +79,10 @@ all_reported(struct fixture *fixture)
 	    reported(fixture, "eu/shop/circuit/payments", "requests") == 1;
 }
 
-static void
-a_packet_becomes_a_report(void **state)
+TEST(a_packet_becomes_a_report)
 {
 	struct fixture fixture;
 
-	UNUSED(state);
 	start(&fixture);
 	send_statsd(&fixture, "web.ok:10|c\nweb.err:4|c\npayments.call:7|ms\n"
 	    "web.cpu:0.5|g\nweb.n:3|g\nnobody.ok:1|c");
@@ -109,13 +107,11 @@ wait_past_second(struct fixture *fixture, int64_t second_s)
 }
 
 /* A controller would reject a report with more errors than requests. */
-static void
-errors_are_never_more_than_requests(void **state)
+TEST(errors_are_never_more_than_requests)
 {
 	struct fixture fixture;
 	int64_t second_s;
 
-	UNUSED(state);
 	start(&fixture);
 	wait_past_second(&fixture, 0);
 	second_s = clock_wall_ns() / NS_PER_S;
@@ -128,14 +124,12 @@ errors_are_never_more_than_requests(void **state)
 	fixture_stop(&fixture);
 }
 
-static void
-pushed_requested_count_is_observed(void **state)
+TEST(pushed_requested_count_is_observed)
 {
 	struct fixture fixture;
 	struct diag diag = { 0 };
 	struct value response, observed;
 
-	UNUSED(state);
 	start(&fixture);
 	assert_int_equal(push_api_handle_signals(fixture.ingest, fixture.arena, STR(""),
 	    STR("{\"target\":\"web\",\"requested\":6,\"replicas\":5}"),
@@ -144,16 +138,4 @@ pushed_requested_count_is_observed(void **state)
 	assert_int_equal(wire_u64_or(observed, "requested", 0), 6);
 	assert_int_equal(wire_u64_or(observed, "replicas", 0), 5);
 	fixture_stop(&fixture);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_packet_becomes_a_report),
-		cmocka_unit_test(errors_are_never_more_than_requests),
-		cmocka_unit_test(pushed_requested_count_is_observed),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

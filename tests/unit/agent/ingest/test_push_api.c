@@ -44,13 +44,11 @@ flush(struct fixture *fixture)
 	return buckets_flush(fixture->buckets, fixture->arena, 101);
 }
 
-static void
-outcomes_are_counted_by_key(void **state)
+TEST(outcomes_are_counted_by_key)
 {
 	struct fixture fixture;
 	struct value response, bucket;
 
-	UNUSED(state);
 	begin(&fixture);
 	response = post(&fixture, "{\"outcomes\":["
 	    "{\"circuit\":\"payments\",\"ok\":true,\"duration_ms\":12.5},"
@@ -66,13 +64,11 @@ outcomes_are_counted_by_key(void **state)
 	fixture_stop(&fixture);
 }
 
-static void
-a_target_reports_under_its_service(void **state)
+TEST(a_target_reports_under_its_service)
 {
 	struct fixture fixture;
 	struct value bucket;
 
-	UNUSED(state);
 	begin(&fixture);
 	IGNORE_RESULT(post(&fixture, "{\"outcomes\":[{\"target\":\"" TARGET "\","
 	    "\"ok\":true}]}").len);
@@ -82,13 +78,11 @@ a_target_reports_under_its_service(void **state)
 	fixture_stop(&fixture);
 }
 
-static void
-unknown_names_are_dropped_and_named(void **state)
+TEST(unknown_names_are_dropped_and_named)
 {
 	struct fixture fixture;
 	struct value response;
 
-	UNUSED(state);
 	begin(&fixture);
 	response = post(&fixture, "{\"outcomes\":["
 	    "{\"circuit\":\"nothing\",\"ok\":true},"
@@ -100,13 +94,11 @@ unknown_names_are_dropped_and_named(void **state)
 	fixture_stop(&fixture);
 }
 
-static void
-outcomes_of_an_old_generation_do_not_count(void **state)
+TEST(outcomes_of_an_old_generation_do_not_count)
 {
 	struct fixture fixture;
 	struct value response;
 
-	UNUSED(state);
 	begin(&fixture);
 	response = post(&fixture, "{\"outcomes\":["
 	    "{\"circuit\":\"payments\",\"ok\":true,\"generation\":2},"
@@ -132,13 +124,11 @@ probe(struct fixture *fixture)
 #define ENDED(fields) "{\"circuit\":\"payments\"," fields "}"
 
 /* An application that sends no generations can still close a circuit. */
-static void
-probes_are_inferred_without_generation(void **state)
+TEST(probes_are_inferred_without_generation)
 {
 	struct fixture fixture;
 	struct value bucket;
 
-	UNUSED(state);
 	begin(&fixture);
 	admission_on_synced(fixture.breakers);
 	fixture_set_state(&fixture, 3, "[{\"kind\":\"circuit\",\"key\":\"" KEY "\","
@@ -168,8 +158,7 @@ probes_are_inferred_without_generation(void **state)
 
 #define ONE(outcome) "{\"outcomes\":[{\"circuit\":\"payments\"," outcome "}]}"
 
-static void
-invalid_body_names_field_and_counts_nothing(void **state)
+TEST(invalid_body_names_field_and_counts_nothing)
 {
 	static const struct {
 		const char *body, *error;
@@ -203,7 +192,6 @@ invalid_body_names_field_and_counts_nothing(void **state)
 	struct fixture fixture;
 	size_t i;
 
-	UNUSED(state);
 	begin(&fixture);
 	for (i = 0; i < ARRAY_LEN(bad); i++) {
 		struct diag diag = { 0 };
@@ -219,8 +207,7 @@ invalid_body_names_field_and_counts_nothing(void **state)
 	fixture_stop(&fixture);
 }
 
-static void
-gauges_are_checked_and_counted(void **state)
+TEST(gauges_are_checked_and_counted)
 {
 	static const char *const bad[] = { "{}", "{\"target\":\"" TARGET "\"}",
 		"{\"target\":\"" TARGET "\",\"cpu\":-0.1}",
@@ -240,7 +227,6 @@ gauges_are_checked_and_counted(void **state)
 	struct diag diag = { 0 };
 	size_t i;
 
-	UNUSED(state);
 	begin(&fixture);
 	for (i = 0; i < ARRAY_LEN(bad); i++)
 		assert_int_not_equal(push_api_handle_signals(fixture.ingest,
@@ -281,14 +267,12 @@ gauges_are_checked_and_counted(void **state)
 	fixture_stop(&fixture);
 }
 
-static void
-undeclared_gauges_are_listed(void **state)
+TEST(undeclared_gauges_are_listed)
 {
 	struct fixture fixture;
 	struct value response, unknown;
 	struct diag diag = { 0 };
 
-	UNUSED(state);
 	begin(&fixture);
 	assert_int_equal(push_api_handle_signals(fixture.ingest, fixture.arena, STR(""),
 	    STR("{\"target\":\"mailer\",\"gauges\":{\"depth\":7,"
@@ -304,15 +288,59 @@ undeclared_gauges_are_listed(void **state)
 	fixture_stop(&fixture);
 }
 
-static void
-rate_limit_rejects_excess(void **state)
+TEST(started_calls_do_not_touch_permits)
+{
+	struct admission_result result;
+	const struct row_circuit *row;
+	struct fixture fixture;
+	int64_t now_ns = 100 * NS_PER_S;
+
+	begin(&fixture);
+	admission_on_synced(fixture.breakers);
+	fixture_set_state(&fixture, 3, "[{\"kind\":\"circuit\",\"key\":\"" KEY "\",\"value\":"
+	    "{\"state\":\"half_open\",\"mode\":\"auto\",\"generation\":4,"
+	    "\"permits\":{\"agents\":{\"a1\":1}}}}]");
+	row = state_cache_circuit(fixture.cache, STR(KEY));
+	assert_true(admission_has_permit(fixture.breakers, STR(KEY), row, now_ns));
+	assert_true(admission_check(fixture.breakers, STR(KEY), STR(""), now_ns, &result));
+	assert_true(result.allow);
+	post(&fixture, ONE("\"started\":true,\"generation\":4"));
+	assert_false(admission_has_permit(fixture.breakers, STR(KEY), row, now_ns));
+	/* The permit is still outstanding, so it can be released. */
+	post(&fixture, ONE("\"neutral\":true,\"generation\":4"));
+	assert_true(admission_has_permit(fixture.breakers, STR(KEY), row, now_ns));
+	fixture_stop(&fixture);
+}
+
+TEST(sources_are_summed_until_they_expire)
+{
+	static const struct {
+		const char *key, *source;
+		int value, now_s, sum;
+	} steps[] = { { "a", "p", 1, 10, 1 }, { "a", "q", 2, 10, 3 }, { "b", "p", 9, 10, 9 },
+		{ "a", "p", 4, 13, 6 }, { "a", "p", 5, 14, 5 }, { "a", "q", 1, 2, 1 } };
+	struct source_sums sums;
+	double sum = 0;
+
+	source_sums_init(&sums, (struct share_observer){ 0 });
+	for (size_t i = 0; i < ARRAY_LEN(steps); i++) {
+		assert_true(source_sums_set(&sums, str_from_c(steps[i].key),
+		    str_from_c(steps[i].source), steps[i].value, steps[i].now_s, &sum));
+		assert_int_equal((int)sum, steps[i].sum);
+	}
+	for (int i = 0; i <= SOURCE_SUMS_MAX; i++)
+		assert_int_equal(source_sums_set(&sums, STR("a"),
+		    str_from((const char *)&i, sizeof(i)), 1, 20, &sum), i < SOURCE_SUMS_MAX);
+	source_sums_fini(&sums);
+}
+
+TEST(rate_limit_rejects_excess)
 {
 	struct fixture fixture;
 	struct value response;
 	struct diag diag = { 0 };
 	struct str body = STR(ONE("\"ok\":true"));
 
-	UNUSED(state);
 	begin(&fixture);
 	fixture.ingest->limiter.second = 100;
 	namespace_share_add(&fixture.ingest->limiter.items, STR(""), PUSH_API_PER_S_MAX - 1);
@@ -342,13 +370,11 @@ flood(struct fixture *fixture, const char *namespace, size_t batch, struct diag 
 	return n;
 }
 
-static void
-namespace_gets_only_its_share_of_the_rate(void **state)
+TEST(namespace_gets_only_its_share_of_the_rate)
 {
 	struct fixture fixture;
 	struct diag diag = { 0 };
 
-	UNUSED(state);
 	begin(&fixture);
 	assert_int_equal(flood(&fixture, "blog", 1000, NULL), 150000);
 	assert_int_equal(flood(&fixture, "blog", 50, &diag), 37500);
@@ -357,40 +383,12 @@ namespace_gets_only_its_share_of_the_rate(void **state)
 	fixture_stop(&fixture);
 }
 
-static void
-started_calls_do_not_touch_permits(void **state)
-{
-	struct admission_result result;
-	const struct row_circuit *row;
-	struct fixture fixture;
-	int64_t now_ns = 100 * NS_PER_S;
-
-	UNUSED(state);
-	begin(&fixture);
-	admission_on_synced(fixture.breakers);
-	fixture_set_state(&fixture, 3, "[{\"kind\":\"circuit\",\"key\":\"" KEY "\",\"value\":"
-	    "{\"state\":\"half_open\",\"mode\":\"auto\",\"generation\":4,"
-	    "\"permits\":{\"agents\":{\"a1\":1}}}}]");
-	row = state_cache_circuit(fixture.cache, STR(KEY));
-	assert_true(admission_has_permit(fixture.breakers, STR(KEY), row, now_ns));
-	assert_true(admission_check(fixture.breakers, STR(KEY), STR(""), now_ns, &result));
-	assert_true(result.allow);
-	post(&fixture, ONE("\"started\":true,\"generation\":4"));
-	assert_false(admission_has_permit(fixture.breakers, STR(KEY), row, now_ns));
-	/* The permit is still outstanding, so it can be released. */
-	post(&fixture, ONE("\"neutral\":true,\"generation\":4"));
-	assert_true(admission_has_permit(fixture.breakers, STR(KEY), row, now_ns));
-	fixture_stop(&fixture);
-}
-
-static void
-namespace_gets_only_its_share_of_sources(void **state)
+TEST(namespace_gets_only_its_share_of_sources)
 {
 	struct source_sums sums;
 	double sum;
 	int n = 0;
 
-	UNUSED(state);
 	source_sums_init(&sums, (struct share_observer){ 0 });
 	while (source_sums_set(&sums, STR("eu/blog/deployment/web"),
 	    str_from((const char *)&n, sizeof(n)), 1, 20, &sum))
@@ -398,30 +396,6 @@ namespace_gets_only_its_share_of_sources(void **state)
 	assert_int_equal(n, SOURCE_SUMS_MAX / 4 * 3);
 	assert_true(source_sums_set(&sums, STR("eu/shop/deployment/web"), STR("p"), 1, 20, &sum));
 	assert_true(source_sums_set(&sums, STR("eu/blog/deployment/web"), STR("p"), 1, 30, &sum));
-	source_sums_fini(&sums);
-}
-
-static void
-sources_are_summed_until_they_expire(void **state)
-{
-	static const struct {
-		const char *key, *source;
-		int value, now_s, sum;
-	} steps[] = { { "a", "p", 1, 10, 1 }, { "a", "q", 2, 10, 3 }, { "b", "p", 9, 10, 9 },
-		{ "a", "p", 4, 13, 6 }, { "a", "p", 5, 14, 5 }, { "a", "q", 1, 2, 1 } };
-	struct source_sums sums;
-	double sum = 0;
-
-	UNUSED(state);
-	source_sums_init(&sums, (struct share_observer){ 0 });
-	for (size_t i = 0; i < ARRAY_LEN(steps); i++) {
-		assert_true(source_sums_set(&sums, str_from_c(steps[i].key),
-		    str_from_c(steps[i].source), steps[i].value, steps[i].now_s, &sum));
-		assert_int_equal((int)sum, steps[i].sum);
-	}
-	for (int i = 0; i <= SOURCE_SUMS_MAX; i++)
-		assert_int_equal(source_sums_set(&sums, STR("a"),
-		    str_from((const char *)&i, sizeof(i)), 1, 20, &sum), i < SOURCE_SUMS_MAX);
 	source_sums_fini(&sums);
 }
 
@@ -465,8 +439,7 @@ assert_same_fields(struct value properties, const struct wire_spec *specs,
 	}
 }
 
-static void
-schemas_match_field_tables(void **state)
+TEST(schemas_match_field_tables)
 {
 	static const char *const outcome[] = { "properties", "outcomes",
 		"items", "properties", NULL };
@@ -475,7 +448,6 @@ schemas_match_field_tables(void **state)
 	struct fixture fixture;
 	struct value v;
 
-	UNUSED(state);
 	begin(&fixture);
 	v = schema(&fixture, "outcomes.json");
 	assert_same_fields(value_path_c(v, outcome), push_api_outcome_fields,
@@ -494,15 +466,13 @@ schemas_match_field_tables(void **state)
 	"\"value\":{\"desired\":3,\"revision\":2,\"spec\":{" spec "}}}"
 #define SHOP "\"service\":\"shop\""
 
-static void
-rejections_count_once_for_the_targets_of_the_service(void **state)
+TEST(rejections_count_once_for_the_targets_of_the_service)
 {
 	struct admission_result result;
 	struct fixture fixture;
 	struct value buckets;
 	size_t n_targets = 0;
 
-	UNUSED(state);
 	begin(&fixture);
 	fixture_set_state(&fixture, 3, "[" OPEN_CIRCUIT(KEY, SHOP) ","
 	    TARGET_ROW(TARGET, SHOP) "," TARGET_ROW(MAILER, SHOP) ","
@@ -533,29 +503,4 @@ rejections_count_once_for_the_targets_of_the_service(void **state)
 	}
 	assert_int_equal(n_targets, 2);
 	fixture_stop(&fixture);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(outcomes_are_counted_by_key),
-		cmocka_unit_test(a_target_reports_under_its_service),
-		cmocka_unit_test(unknown_names_are_dropped_and_named),
-		cmocka_unit_test(outcomes_of_an_old_generation_do_not_count),
-		cmocka_unit_test(probes_are_inferred_without_generation),
-		cmocka_unit_test(
-		    invalid_body_names_field_and_counts_nothing),
-		cmocka_unit_test(gauges_are_checked_and_counted),
-		cmocka_unit_test(undeclared_gauges_are_listed),
-		cmocka_unit_test(started_calls_do_not_touch_permits),
-		cmocka_unit_test(sources_are_summed_until_they_expire),
-		cmocka_unit_test(rate_limit_rejects_excess),
-		cmocka_unit_test(namespace_gets_only_its_share_of_the_rate),
-		cmocka_unit_test(namespace_gets_only_its_share_of_sources),
-		cmocka_unit_test(schemas_match_field_tables),
-		cmocka_unit_test(rejections_count_once_for_the_targets_of_the_service),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

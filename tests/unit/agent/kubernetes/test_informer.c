@@ -1,16 +1,11 @@
 /* Tests when the Kubernetes informer lists again, over a fake HTTP client and fake timers. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
-
-#include <cmocka.h>
 
 #include "kubernetes/client/informer.h"
 #include "net/http/client.h"
 #include "net/net.h"
+#include "unit/harness.h"
 
 enum { LABELS = 5000 }; /* An object with these counts as almost 1 MiB. */
 
@@ -155,6 +150,8 @@ end(void **state)
 	return 0;
 }
 
+TEST_FIXTURE(begin, end);
+
 static bool
 is_requested(const char *part)
 {
@@ -191,10 +188,8 @@ send_page(int from, int to, const char *next)
 	end_request(OK, 200);
 }
 
-static void
-namespace_that_frees_space_is_listed_again(void **state)
+TEST(namespace_that_frees_space_is_listed_again)
 {
-	UNUSED(state);
 	send_page(0, 90, "");
 	assert_int_equal(k8s_informer_status(t.informer, STR("blog"), NULL), ERR_LIMIT);
 	assert_int_equal(k8s_informer_status(t.informer, STR("shop"), NULL), OK);
@@ -218,12 +213,10 @@ page_size(void)
 	return strtoul(strstr(t.call.url, "limit=") + strlen("limit="), NULL, 10);
 }
 
-static void
-page_shrinks_after_a_timeout_and_grows_again(void **state)
+TEST(page_shrinks_after_a_timeout_and_grows_again)
 {
 	unsigned long small;
 
-	UNUSED(state);
 	assert_int_equal(page_size(), K8S_PAGE_ITEMS);
 	end_request(ERR_TIMEOUT, 0);
 	small = page_size();
@@ -236,17 +229,4 @@ page_shrinks_after_a_timeout_and_grows_again(void **state)
 	send_page(1, 2, "");
 	assert_int_equal(k8s_informer_status(t.informer, STR(""), NULL), OK);
 	assert_int_equal(t.n_upserts, 2);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup_teardown(namespace_that_frees_space_is_listed_again, begin,
-		    end),
-		cmocka_unit_test_setup_teardown(page_shrinks_after_a_timeout_and_grows_again, begin,
-		    end),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

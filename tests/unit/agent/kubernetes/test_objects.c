@@ -1,15 +1,9 @@
 /* Tests the filter of lists, and the readers for target keys, Kubernetes objects and scraped metrics. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "agent/kubernetes/objects.h"
 #include "agent/polled_metrics/series_totals.h"
 #include "kubernetes/client/filter.h"
 #include "kubernetes/resources/quantity.h"
+#include "unit/harness.h"
 
 /* Parses JSON that is written with single quotes. */
 static struct value
@@ -24,82 +18,13 @@ parse(struct arena *arena, const char *text)
 	return v;
 }
 
-static void
-key_must_name_a_kubernetes_object(void **state)
-{
-	static const char *const invalid[] = { "", "eu/shop/deployment", "eu/../deployment/web",
-		"eu/shop/deployment/Web", "eu/shop/deployment/a/b", "eu/shop/deployment/a?b" };
-	struct workload_key key;
-
-	UNUSED(state);
-	for (size_t i = 0; i < ARRAY_LEN(invalid); i++)
-		assert_int_equal(workload_key_parse(str_from_c(invalid[i]), &key, NULL), ERR_INVAL);
-	assert_int_equal(workload_key_parse(STR("eu/shop/rollout.argoproj.io/web"), &key, NULL),
-	    OK);
-	assert_true(str_eq_c(key.kind, "rollout.argoproj.io") && str_eq_c(key.name, "web"));
-}
-
-static void
-only_active_conditions_are_problems(void **state)
-{
-	struct arena *arena = arena_new();
-	struct workload_object object = { 0 };
-
-	UNUSED(state);
-	workload_object_read(&object, parse(arena, "{'spec':{'replicas':3},'status':{'conditions':["
-	    "{'type':'ReplicaFailure','status':'False','message':'old'},"
-	    "{'reason':'ProgressDeadlineExceeded','status':'False','message':'late'}]}}"));
-	assert_null(object.replica_failure);
-	assert_string_equal(object.deadline_exceeded, "late");
-	/* Another kind of response must not read as zero replicas. */
-	assert_false(workload_object_read_scale(&object, parse(arena, "{'kind':'Status'}")));
-	assert_int_equal(object.requested, 3);
-	workload_object_fini(&object);
-	arena_free(arena);
-}
-
-static void
-autoscaler_that_reads_regent_follows(void **state)
-{
-	static const struct {
-		const char *annotations, *spec;
-		bool follows;
-	} cases[] = {
-		{ "", "'metrics':[{'resource':{'name':'cpu'}}]", false },
-		{ "", "'metrics':[{'external':{'metric':{'name':'regent_desired_replicas'}}}]",
-		    true },
-		{ "", "'triggers':[{'metadata':{'url':'https://a/v1/keda/web'}}]", true },
-		{ "", "'triggers':[{'metadata':{'scalerAddress':'regent.regent:7416'}}]", true },
-		{ "", "'triggers':[{'metadata':{'scalerAddress':'other:9090'}}]", false },
-		{ "'regent.example/follow':'true'", "'triggers':[]", true },
-		{ "'regent.example/follow':'false'",
-		    "'triggers':[{'metadata':{'scalerAddress':'regent:1'}}]", false },
-	};
-	struct arena *arena = arena_new();
-
-	UNUSED(state);
-	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
-		struct autoscaler_object object = autoscaler_object_read(parse(arena,
-		    arena_printf(arena, "{'metadata':{'namespace':'shop','annotations':{%s}},"
-			"'spec':{'scaleTargetRef':{'name':'web'},%s}}", cases[i].annotations,
-			cases[i].spec)));
-
-		assert_int_equal(object.follows, cases[i].follows);
-		assert_string_equal(object.reference, "apps/deployment/shop/web");
-		mem_free(object.reference);
-	}
-	arena_free(arena);
-}
-
-static void
-quantities_round_up_to_thousandths(void **state)
+TEST(quantities_round_up_to_thousandths)
 {
 	struct arena *arena = arena_new();
 	struct value cases = parse(arena, "{'250m': 250, '2.007': 2007, '1000001n': 2, '.5k': 500000, "
 	    "'1.5Ki': 1536000, '12e-1': 1200, '1E3': 1000000, '1E': 1e21, '-1u': -1, '0': 0, "
 	    "'': null, 'Mi': null, '1K': null, '1.2.3': null, '1e': null, '9Ei': null, ' 1': null}");
 
-	UNUSED(state);
 	for (uint32_t i = 0; i < cases.len; i++) {
 		double milli = 0;
 
@@ -110,8 +35,7 @@ quantities_round_up_to_thousandths(void **state)
 	arena_free(arena);
 }
 
-static void
-selectors_match_and_format(void **state)
+TEST(selectors_match_and_format)
 {
 	struct arena *arena = arena_new();
 	struct value labels = parse(arena, "{'a': 'x', 'b': ''}");
@@ -121,7 +45,6 @@ selectors_match_and_format(void **state)
 	struct kube_selector selector;
 	struct buf text = { 0 };
 
-	UNUSED(state);
 	for (uint32_t i = 0; i < cases.len; i++)
 		if (!value_eq(cases.pairs[i].val, kube_selector_parse(arena,
 		    value_str(cases.pairs[i].key), &selector, NULL) != OK ? VALUE_NIL :
@@ -137,8 +60,7 @@ selectors_match_and_format(void **state)
 	arena_free(arena);
 }
 
-static void
-scraped_series_are_summed_by_type(void **state)
+TEST(scraped_series_are_summed_by_type)
 {
 	static const struct {
 		const char *metric, *text;
@@ -152,7 +74,6 @@ scraped_series_are_summed_by_type(void **state)
 		{ "m_count", "# TYPE m histogram\nm_bucket{le=\"1\"} 3\nm_count 4\n", true, 4, 0 },
 	};
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		struct series_totals totals = { 0 };
 
@@ -202,8 +123,7 @@ filter(struct arena *arena, enum k8s_verb verb, const char *text, size_t chunk)
 	return text;
 }
 
-static void
-filter_keeps_needed_fields_or_the_identity(void **state)
+TEST(filter_keeps_needed_fields_or_the_identity)
 {
 	static const struct {
 		enum k8s_verb verb;
@@ -224,7 +144,6 @@ filter_keeps_needed_fields_or_the_identity(void **state)
 	};
 	struct arena *arena = arena_new();
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++)
 		for (size_t chunk = 1; chunk < 1 << 20; chunk *= 31)
 			assert_string_equal(filter(arena, cases[i].verb, cases[i].in, chunk),
@@ -232,18 +151,63 @@ filter_keeps_needed_fields_or_the_identity(void **state)
 	arena_free(arena);
 }
 
-int
-main(void)
+TEST(key_must_name_a_kubernetes_object)
 {
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(quantities_round_up_to_thousandths),
-		cmocka_unit_test(selectors_match_and_format),
-		cmocka_unit_test(scraped_series_are_summed_by_type),
-		cmocka_unit_test(filter_keeps_needed_fields_or_the_identity),
-		cmocka_unit_test(key_must_name_a_kubernetes_object),
-		cmocka_unit_test(only_active_conditions_are_problems),
-		cmocka_unit_test(autoscaler_that_reads_regent_follows),
-	};
+	static const char *const invalid[] = { "", "eu/shop/deployment", "eu/../deployment/web",
+		"eu/shop/deployment/Web", "eu/shop/deployment/a/b", "eu/shop/deployment/a?b" };
+	struct workload_key key;
 
-	return cmocka_run_group_tests(tests, NULL, NULL);
+	for (size_t i = 0; i < ARRAY_LEN(invalid); i++)
+		assert_int_equal(workload_key_parse(str_from_c(invalid[i]), &key, NULL), ERR_INVAL);
+	assert_int_equal(workload_key_parse(STR("eu/shop/rollout.argoproj.io/web"), &key, NULL),
+	    OK);
+	assert_true(str_eq_c(key.kind, "rollout.argoproj.io") && str_eq_c(key.name, "web"));
+}
+
+TEST(only_active_conditions_are_problems)
+{
+	struct arena *arena = arena_new();
+	struct workload_object object = { 0 };
+
+	workload_object_read(&object, parse(arena, "{'spec':{'replicas':3},'status':{'conditions':["
+	    "{'type':'ReplicaFailure','status':'False','message':'old'},"
+	    "{'reason':'ProgressDeadlineExceeded','status':'False','message':'late'}]}}"));
+	assert_null(object.replica_failure);
+	assert_string_equal(object.deadline_exceeded, "late");
+	/* Another kind of response must not read as zero replicas. */
+	assert_false(workload_object_read_scale(&object, parse(arena, "{'kind':'Status'}")));
+	assert_int_equal(object.requested, 3);
+	workload_object_fini(&object);
+	arena_free(arena);
+}
+
+TEST(autoscaler_that_reads_regent_follows)
+{
+	static const struct {
+		const char *annotations, *spec;
+		bool follows;
+	} cases[] = {
+		{ "", "'metrics':[{'resource':{'name':'cpu'}}]", false },
+		{ "", "'metrics':[{'external':{'metric':{'name':'regent_desired_replicas'}}}]",
+		    true },
+		{ "", "'triggers':[{'metadata':{'url':'https://a/v1/keda/web'}}]", true },
+		{ "", "'triggers':[{'metadata':{'scalerAddress':'regent.regent:7416'}}]", true },
+		{ "", "'triggers':[{'metadata':{'scalerAddress':'other:9090'}}]", false },
+		{ "'regent.example/follow':'true'", "'triggers':[]", true },
+		{ "'regent.example/follow':'false'",
+		    "'triggers':[{'metadata':{'scalerAddress':'regent:1'}}]", false },
+	};
+	struct arena *arena = arena_new();
+
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+		struct autoscaler_object object = autoscaler_object_read(parse(arena,
+		    arena_printf(arena, "{'metadata':{'namespace':'shop','annotations':{%s}},"
+			"'spec':{'scaleTargetRef':{'name':'web'},%s}}", cases[i].annotations,
+			cases[i].spec)));
+
+		assert_int_equal(object.follows, cases[i].follows);
+		assert_string_equal(object.reference, "apps/deployment/shop/web");
+		mem_free(object.reference);
+	}
+	arena_free(arena);
 }

@@ -1,13 +1,8 @@
 /* Tests the cache of token reviews over time. tests/kubernetes has the real API server. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 #include <stdio.h>
 
 #include "agent/server/token_review.h"
+#include "unit/harness.h"
 
 /* The claims are {"aud":["regent"],"exp":9000000000}, and the same with "exp":1. */
 #define VALID "e30.eyJhdWQiOlsicmVnZW50Il0sImV4cCI6OTAwMDAwMDAwMH0."
@@ -71,6 +66,8 @@ teardown(void **state)
 	return uv_loop_close(&f.loop);
 }
 
+TEST_FIXTURE(setup, teardown);
+
 static enum err
 authenticate(const char *token)
 {
@@ -90,10 +87,8 @@ review(const char *token, enum err first)
 	return authenticate(token);
 }
 
-static void
-token_survives_an_outage_but_not_a_refusal(void **state)
+TEST(token_survives_an_outage_but_not_a_refusal)
 {
-	UNUSED(state);
 	assert_int_equal(review(VALID, ERR_BUSY), OK);
 	assert_string_equal(f.client.namespace, "shop");
 	f.answer = NULL;
@@ -109,10 +104,8 @@ token_survives_an_outage_but_not_a_refusal(void **state)
 	assert_int_equal(review(VALID, ERR_DENIED), ERR_IO);
 }
 
-static void
-only_service_accounts_of_the_audience_are_accepted(void **state)
+TEST(only_service_accounts_of_the_audience_are_accepted)
 {
-	UNUSED(state);
 	assert_int_equal(authenticate("e30.e30."), ERR_NOTFOUND);
 	assert_int_equal(authenticate("password"), ERR_NOTFOUND);
 	assert_int_equal(authenticate(EXPIRED), ERR_DENIED);
@@ -124,28 +117,10 @@ only_service_accounts_of_the_audience_are_accepted(void **state)
 	assert_int_equal(review(VALID "c", ERR_BUSY), ERR_DENIED);
 }
 
-static void
-tokens_of_one_namespace_do_not_displace_others(void **state)
-{
-	char token[sizeof(VALID) + 16];
-
-	UNUSED(state);
-	assert_int_equal(review(VALID, ERR_BUSY), OK);
-	f.now_s++;
-	f.answer = ACCEPT("regent", "system:serviceaccount:blog:web");
-	for (int i = 0; i < REVIEW_CACHE_MAX; i++) {
-		IGNORE_RESULT(snprintf(token, sizeof(token), VALID "%d", i));
-		IGNORE_RESULT(review(token, ERR_BUSY)); /* A few may time out on a busy host. */
-	}
-	assert_int_equal(authenticate(VALID), OK);
-}
-
-static void
-forged_tokens_hold_up_only_their_host(void **state)
+TEST(forged_tokens_hold_up_only_their_host)
 {
 	char token[] = VALID "a";
 
-	UNUSED(state);
 	f.answer = "{}";
 	for (int i = 0; i < REVIEW_UNPROVEN_PER_HOST; i++, token[sizeof(token) - 2]++)
 		assert_int_equal(review(token, ERR_BUSY), ERR_DENIED);
@@ -159,16 +134,16 @@ forged_tokens_hold_up_only_their_host(void **state)
 	assert_int_equal(authenticate(VALID), ERR_BUSY);
 }
 
-int
-main(void)
+TEST(tokens_of_one_namespace_do_not_displace_others)
 {
-#define TEST(fn) cmocka_unit_test_setup_teardown(fn, setup, teardown)
-	const struct CMUnitTest tests[] = {
-		TEST(token_survives_an_outage_but_not_a_refusal),
-		TEST(only_service_accounts_of_the_audience_are_accepted),
-		TEST(forged_tokens_hold_up_only_their_host),
-		TEST(tokens_of_one_namespace_do_not_displace_others),
-	};
+	char token[sizeof(VALID) + 16];
 
-	return cmocka_run_group_tests(tests, NULL, NULL);
+	assert_int_equal(review(VALID, ERR_BUSY), OK);
+	f.now_s++;
+	f.answer = ACCEPT("regent", "system:serviceaccount:blog:web");
+	for (int i = 0; i < REVIEW_CACHE_MAX; i++) {
+		IGNORE_RESULT(snprintf(token, sizeof(token), VALID "%d", i));
+		IGNORE_RESULT(review(token, ERR_BUSY)); /* A few may time out on a busy host. */
+	}
+	assert_int_equal(authenticate(VALID), OK);
 }

@@ -74,14 +74,12 @@ end(struct cache_fixture *fixture)
 	arena_free(fixture->arena);
 }
 
-static void
-two_agents_never_share_a_directory(void **state)
+TEST(two_agents_never_share_a_directory)
 {
 	struct cache_fixture fixture;
 	struct state_cache *other = NULL;
 	struct diag diag = { 0 };
 
-	UNUSED(state);
 	begin(&fixture);
 	assert_int_equal(state_cache_open(fixture.dir, "us", &other, &diag),
 	    ERR_BUSY);
@@ -91,13 +89,11 @@ two_agents_never_share_a_directory(void **state)
 	end(&fixture);
 }
 
-static void
-saved_state_is_restored(void **state)
+TEST(saved_state_is_restored)
 {
 	struct cache_fixture fixture;
 	struct value row;
 
-	UNUSED(state);
 	begin(&fixture);
 	assert_int_equal(reopen(&fixture), OK);
 	assert_int_equal(state_cache_timeline(fixture.cache), 2);
@@ -110,14 +106,12 @@ saved_state_is_restored(void **state)
 	end(&fixture);
 }
 
-static void
-restored_cluster_is_accepted(void **state)
+TEST(restored_cluster_is_accepted)
 {
 	struct value changes, predecessors;
 	struct diag diag = { 0 };
 	struct cache_fixture fixture;
 
-	UNUSED(state);
 	begin(&fixture);
 	changes = value_array(NULL, 0);
 	predecessors = json(&fixture, "[\"bead\"]");
@@ -135,15 +129,13 @@ restored_cluster_is_accepted(void **state)
 }
 
 /* Tries every single-byte corruption and every truncation. */
-static void
-corrupt_file_yields_empty_cache(void **state)
+TEST(corrupt_file_yields_empty_cache)
 {
 	struct cache_fixture fixture;
 	struct buf good = { 0 }, bad = { 0 };
 	char *path;
 	size_t i;
 
-	UNUSED(state);
 	begin(&fixture);
 	path = arena_printf(fixture.arena, "%s/state-eu", fixture.dir);
 	assert_int_equal(file_read(path, 1 << 20, &good, NULL), OK);
@@ -166,8 +158,7 @@ corrupt_file_yields_empty_cache(void **state)
 	end(&fixture);
 }
 
-static void
-rejected_update_changes_nothing(void **state)
+TEST(rejected_update_changes_nothing)
 {
 	static const char *const bad[] = { "{}", "[3]", "[{}]",
 		"[{\"kind\":\"circuit\",\"key\":\"k\"}]",
@@ -179,7 +170,6 @@ rejected_update_changes_nothing(void **state)
 	struct cache_fixture fixture;
 	size_t i;
 
-	UNUSED(state);
 	begin(&fixture);
 	for (i = 0; i < ARRAY_LEN(bad); i++) {
 		struct diag diag = { 0 };
@@ -198,13 +188,11 @@ rejected_update_changes_nothing(void **state)
 	end(&fixture);
 }
 
-static void
-only_contiguous_updates_are_applied(void **state)
+TEST(only_contiguous_updates_are_applied)
 {
 	struct cache_fixture fixture;
 	struct value none;
 
-	UNUSED(state);
 	begin(&fixture);
 	none = json(&fixture, "[]");
 	assert_int_equal(state_cache_apply_changes(fixture.cache, 2, 8, 9, none,
@@ -259,14 +247,51 @@ zone_state(struct cache_fixture *fixture, const char *zone,
 	    "open" : "closed";
 }
 
-static void
-an_agent_sees_the_state_of_its_zone(void **state)
+/* Returns the changes that create the targets `from` to `to` - 1. */
+static struct value
+targets(struct cache_fixture *fixture, unsigned from, unsigned to)
+{
+	struct value *items = arena_array(fixture->arena, to - from,
+	    sizeof(*items));
+
+	for (unsigned i = from; i < to; i++)
+		items[i - from] = OBJECT(fixture->arena,
+		    { "kind", value_string_c("target") },
+		    { "key", value_string_c(arena_printf(fixture->arena,
+			"eu/a/deployment/%u", i)) },
+		    { "value", OBJECT(fixture->arena,
+			{ "desired", value_int(2) }, { "revision",
+			    value_int(3) }) });
+	return value_array(items, to - from);
+}
+
+/* An agent must be able to catch up after most rows of a large region have changed. */
+TEST(row_limit_counts_only_new_rows)
+{
+	const unsigned half = STATE_CACHE_ROWS_MAX / 2 + 1;
+	struct diag diag = { 0 };
+	struct cache_fixture fixture;
+
+	begin(&fixture);
+	if (state_cache_apply_catch_up(fixture.cache, STR("c0ffee"), 2, 10, true,
+	    targets(&fixture, 0, half), &diag) != STATE_CACHE_APPLIED)
+		fail_msg("%s", diag.text);
+	assert_int_equal(state_cache_apply_catch_up(fixture.cache, STR("c0ffee"), 2,
+			     11, false, targets(&fixture, 0, half), &diag),
+	    STATE_CACHE_APPLIED);
+	assert_int_equal(state_cache_apply_catch_up(fixture.cache, STR("c0ffee"), 2,
+			     12, false, targets(&fixture, half, 2 * half), &diag),
+	    STATE_CACHE_REJECTED);
+	assert_int_equal(state_cache_revision(fixture.cache), 11);
+	end(&fixture);
+}
+
+TEST(an_agent_sees_the_state_of_its_zone)
 {
 	struct cache_fixture fixture;
 	uint64_t generation;
 	uint32_t permits;
 
-	UNUSED(state);
 	begin(&fixture);
 	assert_int_equal(state_cache_apply_changes(fixture.cache, 2, 9, 10,
 			     json(&fixture,
@@ -318,12 +343,51 @@ key_found(struct cache_fixture *fixture, const char *name)
 	    arena_strndup(fixture->arena, key.p, key.len);
 }
 
-static void
-row_is_found_by_unique_suffix(void **state)
+/* An ejected instance stays open even if the service's circuit is half-open and
+ * admits all calls. */
+TEST(ejected_instance_stays_open)
+{
+	static const struct {
+		const char *instance, *mode;
+		enum row_state want;
+	} cases[] = {
+		{ "b@i-3", "auto", ROW_OPEN },
+		{ "b@i-1", "auto", ROW_HALF_OPEN },
+		{ "b@i-3", "forced_closed", ROW_HALF_OPEN },
+	};
+
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+		const struct row_circuit *row;
+		struct diag diag = { 0 };
+		struct cache_fixture fixture;
+		struct str key;
+
+		begin(&fixture);
+		assert_int_equal(
+		    state_cache_apply_catch_up(fixture.cache, STR("c0ffee"), 2, 10,
+			true,
+			json(&fixture,
+			    arena_printf(fixture.arena,
+				"[{\"kind\":\"circuit\",\"key\":\"eu/a/circuit/b\","
+				"\"value\":{\"state\":\"half_open\",\"mode\":\"%s\","
+				"\"generation\":3,\"permits\":{\"share\":100},\"instances\":{\"i-3\":"
+				"{\"state\":\"open\"}},\"spec\":{\"each\":\"instance\"}"
+				"}}]",
+				cases[i].mode)),
+			&diag),
+		    STATE_CACHE_APPLIED);
+		row = state_cache_find_circuit(fixture.cache, str_from_c(
+		    cases[i].instance), &key);
+		assert_true(row->known);
+		assert_int_equal(row->state, cases[i].want);
+		end(&fixture);
+	}
+}
+
+TEST(row_is_found_by_unique_suffix)
 {
 	struct cache_fixture fixture;
 
-	UNUSED(state);
 	begin(&fixture);
 	assert_string_equal(key_found(&fixture, "b"), "eu/a/circuit/b");
 	assert_string_equal(key_found(&fixture, "circuit/b"), "eu/a/circuit/b");
@@ -376,12 +440,10 @@ count_ambiguity_logs(struct cache_fixture *fixture, uint64_t revision,
 	return n;
 }
 
-static void
-ambiguous_name_is_logged_once(void **state)
+TEST(ambiguous_name_is_logged_once)
 {
 	struct cache_fixture fixture;
 
-	UNUSED(state);
 	begin(&fixture);
 	assert_int_equal(count_ambiguity_logs(&fixture, 10,
 			     "[" CIRCUIT("eu/a/circuit/c") "]"),
@@ -397,99 +459,13 @@ ambiguous_name_is_logged_once(void **state)
 	end(&fixture);
 }
 
-/* Returns the changes that create the targets `from` to `to` - 1. */
-static struct value
-targets(struct cache_fixture *fixture, unsigned from, unsigned to)
-{
-	struct value *items = arena_array(fixture->arena, to - from,
-	    sizeof(*items));
-
-	for (unsigned i = from; i < to; i++)
-		items[i - from] = OBJECT(fixture->arena,
-		    { "kind", value_string_c("target") },
-		    { "key", value_string_c(arena_printf(fixture->arena,
-			"eu/a/deployment/%u", i)) },
-		    { "value", OBJECT(fixture->arena,
-			{ "desired", value_int(2) }, { "revision",
-			    value_int(3) }) });
-	return value_array(items, to - from);
-}
-
-/* An agent must be able to catch up after most rows of a large region have changed. */
-static void
-row_limit_counts_only_new_rows(void **state)
-{
-	const unsigned half = STATE_CACHE_ROWS_MAX / 2 + 1;
-	struct diag diag = { 0 };
-	struct cache_fixture fixture;
-
-	UNUSED(state);
-	begin(&fixture);
-	if (state_cache_apply_catch_up(fixture.cache, STR("c0ffee"), 2, 10, true,
-	    targets(&fixture, 0, half), &diag) != STATE_CACHE_APPLIED)
-		fail_msg("%s", diag.text);
-	assert_int_equal(state_cache_apply_catch_up(fixture.cache, STR("c0ffee"), 2,
-			     11, false, targets(&fixture, 0, half), &diag),
-	    STATE_CACHE_APPLIED);
-	assert_int_equal(state_cache_apply_catch_up(fixture.cache, STR("c0ffee"), 2,
-			     12, false, targets(&fixture, half, 2 * half), &diag),
-	    STATE_CACHE_REJECTED);
-	assert_int_equal(state_cache_revision(fixture.cache), 11);
-	end(&fixture);
-}
-
-/* An ejected instance stays open even if the service's circuit is half-open and
- * admits all calls. */
-static void
-ejected_instance_stays_open(void **state)
-{
-	static const struct {
-		const char *instance, *mode;
-		enum row_state want;
-	} cases[] = {
-		{ "b@i-3", "auto", ROW_OPEN },
-		{ "b@i-1", "auto", ROW_HALF_OPEN },
-		{ "b@i-3", "forced_closed", ROW_HALF_OPEN },
-	};
-
-	UNUSED(state);
-	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
-		const struct row_circuit *row;
-		struct diag diag = { 0 };
-		struct cache_fixture fixture;
-		struct str key;
-
-		begin(&fixture);
-		assert_int_equal(
-		    state_cache_apply_catch_up(fixture.cache, STR("c0ffee"), 2, 10,
-			true,
-			json(&fixture,
-			    arena_printf(fixture.arena,
-				"[{\"kind\":\"circuit\",\"key\":\"eu/a/circuit/b\","
-				"\"value\":{\"state\":\"half_open\",\"mode\":\"%s\","
-				"\"generation\":3,\"permits\":{\"share\":100},\"instances\":{\"i-3\":"
-				"{\"state\":\"open\"}},\"spec\":{\"each\":\"instance\"}"
-				"}}]",
-				cases[i].mode)),
-			&diag),
-		    STATE_CACHE_APPLIED);
-		row = state_cache_find_circuit(fixture.cache, str_from_c(
-		    cases[i].instance), &key);
-		assert_true(row->known);
-		assert_int_equal(row->state, cases[i].want);
-		end(&fixture);
-	}
-}
-
-static void
-refusals_of_one_namespace_hide_no_others(void **state)
+TEST(refusals_of_one_namespace_hide_no_others)
 {
 	struct cache_fixture fixture;
 	struct input_status *inputs;
 	struct share_observer observer;
 	struct buf status = { 0 };
 
-	UNUSED(state);
 	begin(&fixture);
 	inputs = input_status_new(fixture.cache);
 	observer = input_status_share_observer(inputs);
@@ -505,26 +481,4 @@ refusals_of_one_namespace_hide_no_others(void **state)
 	buf_fini(&status);
 	input_status_free(inputs);
 	end(&fixture);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(two_agents_never_share_a_directory),
-		cmocka_unit_test(saved_state_is_restored),
-		cmocka_unit_test(restored_cluster_is_accepted),
-		cmocka_unit_test(corrupt_file_yields_empty_cache),
-		cmocka_unit_test(rejected_update_changes_nothing),
-		cmocka_unit_test(only_contiguous_updates_are_applied),
-		cmocka_unit_test(row_limit_counts_only_new_rows),
-		cmocka_unit_test(an_agent_sees_the_state_of_its_zone),
-		cmocka_unit_test(ejected_instance_stays_open),
-		cmocka_unit_test(
-		    row_is_found_by_unique_suffix),
-		cmocka_unit_test(ambiguous_name_is_logged_once),
-		cmocka_unit_test(refusals_of_one_namespace_hide_no_others),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -8,6 +8,8 @@
 #include "agent/sync/internal.h"
 #include "api/row/summary.h"
 
+TEST_FIXTURE(setup, teardown);
+
 struct node {
 	struct agent_config config;
 	struct state_cache *cache;
@@ -224,8 +226,7 @@ step(struct fixture *f, struct node *node, struct rng *rng)
 	}
 }
 
-static void
-agents_have_what_they_use_of_the_committed_state(void **state)
+TEST(agents_have_what_they_use_of_the_committed_state)
 {
 	const char *labels[] = { "role=x" };
 	struct node nodes[] = { { .config = { .id = "a0", .labels = { labels, 1 } } },
@@ -263,8 +264,7 @@ decide(struct fixture *f, const char *key, int desired)
 	assert_int_equal(number_of(f, STATE_TABLE_TARGET, key, "desired"), desired);
 }
 
-static void
-writes_follow_the_agents_own_targets(void **state)
+TEST(writes_follow_the_agents_own_targets)
 {
 	enum { TARGETS = 100, DECISIONS = 400, RECORD_BYTES_MAX = 800 };
 	struct node nodes[] = { { .config.id = "a0" }, { .config.id = "a1" },
@@ -306,13 +306,6 @@ writes_follow_the_agents_own_targets(void **state)
 int
 main(void)
 {
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup_teardown(agents_have_what_they_use_of_the_committed_state,
-		    setup, teardown),
-		cmocka_unit_test_setup_teardown(writes_follow_the_agents_own_targets, setup,
-		    teardown),
-	};
-
 	log_init("test", LOG_TEXT, LOG_ERROR);
-	return cmocka_run_group_tests(tests, NULL, NULL);
+	return harness_run();
 }

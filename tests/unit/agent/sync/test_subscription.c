@@ -35,12 +35,10 @@ begin(struct fixture *fixture, size_t n)
 	fixture_run_until(fixture, fixture_caught_up);
 }
 
-static void
-an_agent_catches_up_and_follows(void **state)
+TEST(an_agent_catches_up_and_follows)
 {
 	struct fixture fixture;
 
-	UNUSED(state);
 	begin(&fixture, 1);
 	assert_state(&fixture, PAYMENTS, "closed");
 	fixture.revision = 8;
@@ -65,12 +63,25 @@ is_in_sync(struct fixture *fixture)
 	return agent_state_is_synced(fixture->state);
 }
 
-static void
-an_agent_of_an_empty_state_is_in_sync(void **state)
+/* The handshakes of a thousand reconnecting agents take a minute or two. */
+TEST(reachable_controller_gets_longer_timeout)
+{
+	static const uint64_t unreachable[] = { 1, 2, 3, 4, 4, 4 };
+	static const uint64_t reachable[] = { 4, 8, 16, 32, 32, 32 };
+
+	for (size_t i = 0; i < ARRAY_LEN(unreachable); i++) {
+		assert_int_equal(subscription_timeout_factor(i, false),
+		    unreachable[i]);
+		assert_int_equal(subscription_timeout_factor(i, true),
+		    reachable[i]);
+	}
+	assert_int_equal(subscription_timeout_factor(UINT64_MAX, true), 32);
+}
+
+TEST(an_agent_of_an_empty_state_is_in_sync)
 {
 	struct fixture fixture;
 
-	UNUSED(state);
 	fixture_start(&fixture, 1);
 	fixture.stream = "*";
 	fixture_open(&fixture);
@@ -87,12 +98,10 @@ gap_was_seen(struct fixture *fixture)
 	    NULL) > 0;
 }
 
-static void
-gap_triggers_catch_up(void **state)
+TEST(gap_triggers_catch_up)
 {
 	struct fixture fixture;
 
-	UNUSED(state);
 	begin(&fixture, 1);
 	fixture.fakes[0].silent = true; /* Only the publication can reveal the gap. */
 	fixture.rows = open_row;
@@ -104,12 +113,10 @@ gap_triggers_catch_up(void **state)
 	fixture_stop(&fixture);
 }
 
-static void
-heartbeat_reveals_lost_publication(void **state)
+TEST(heartbeat_reveals_lost_publication)
 {
 	struct fixture fixture;
 
-	UNUSED(state);
 	begin(&fixture, 1);
 	fixture.rows = open_row;
 	fixture.revision = 6; /* Nothing is published. */
@@ -119,12 +126,10 @@ heartbeat_reveals_lost_publication(void **state)
 	fixture_stop(&fixture);
 }
 
-static void
-catch_up_is_paginated(void **state)
+TEST(catch_up_is_paginated)
 {
 	struct fixture fixture;
 
-	UNUSED(state);
 	fixture_start(&fixture, 1);
 	fixture.paginate = true;
 	fixture.revision = 4;
@@ -154,12 +159,10 @@ has_the_count(struct fixture *fixture)
 	    agent_sync_is_current(fixture->sync);
 }
 
-static void
-agent_that_gets_a_target_changes_to_the_full_feed(void **state)
+TEST(agent_that_gets_a_target_changes_to_the_full_feed)
 {
 	struct fixture fixture;
 
-	UNUSED(state);
 	begin(&fixture, 1);
 	assert_true(state_cache_is_summary(fixture.cache));
 	fixture.revision = 6;
@@ -181,13 +184,11 @@ rejection_was_reported(struct fixture *fixture)
 	return fixture->refused == 6;
 }
 
-static void
-invalid_update_is_rejected_and_reported(void **state)
+TEST(invalid_update_is_rejected_and_reported)
 {
 	struct fixture fixture;
 	unsigned requests;
 
-	UNUSED(state);
 	begin(&fixture, 1);
 	fixture.revision = 6;
 	fixture.rows = CHANGE("{\"state\":\"ajar\",\"mode\":\"auto\","
@@ -211,12 +212,10 @@ invalid_update_is_rejected_and_reported(void **state)
 	fixture_stop(&fixture);
 }
 
-static void
-older_timeline_is_ignored(void **state)
+TEST(older_timeline_is_ignored)
 {
 	struct fixture fixture;
 
-	UNUSED(state);
 	fixture_start(&fixture, 1);
 	fixture.timeline = 4;
 	fixture.revision = 5;
@@ -247,8 +246,7 @@ diverges(struct fixture *fixture, struct divergence *divergence, struct wire_tic
 	return divergence_needs_snapshot(divergence, fixture->cache);
 }
 
-static void
-only_a_current_controller_rewinds_the_state(void **state)
+TEST(only_a_current_controller_rewinds_the_state)
 {
 	const struct wire_tick lagging = { .timeline = 1, .revision = 3,
 		.digest_revision = UINT64_MAX };
@@ -258,7 +256,6 @@ only_a_current_controller_rewinds_the_state(void **state)
 	struct divergence divergence = { .differs = false };
 	struct fixture fixture;
 
-	UNUSED(state);
 	begin(&fixture, 1);
 	assert_false(diverges(&fixture, &divergence, lagging, 1));
 	assert_false(diverges(&fixture, &divergence, lagging, 100));
@@ -275,14 +272,12 @@ only_a_current_controller_rewinds_the_state(void **state)
 	fixture_stop(&fixture);
 }
 
-static void
-digest_is_compared_at_its_own_revision(void **state)
+TEST(digest_is_compared_at_its_own_revision)
 {
 	struct wire_tick tick = { .timeline = 1, .revision = 8, .digest_revision = 5 };
 	struct divergence divergence = { .differs = false };
 	struct fixture fixture;
 
-	UNUSED(state);
 	begin(&fixture, 1);
 	assert_int_equal(state_cache_apply_changes(fixture.cache, 1, 5, 8,
 	    fixture_json(&fixture, CHANGE("null")), NULL), STATE_CACHE_APPLIED);
@@ -300,12 +295,10 @@ digest_is_compared_at_its_own_revision(void **state)
 	fixture_stop(&fixture);
 }
 
-static void
-foreign_cluster_is_ignored(void **state)
+TEST(foreign_cluster_is_ignored)
 {
 	struct fixture fixture;
 
-	UNUSED(state);
 	begin(&fixture, 1);
 	log_init("test", LOG_TEXT, LOG_ERROR + 1);
 	fixture.cluster = "decaf";
@@ -346,12 +339,10 @@ has_failed_over(struct fixture *fixture)
 	    fixture_caught_up(fixture);
 }
 
-static void
-leaderless_controller_causes_failover(void **state)
+TEST(leaderless_controller_causes_failover)
 {
 	struct fixture fixture;
 
-	UNUSED(state);
 	begin(&fixture, 2);
 	old_controller = current_controller(&fixture);
 	fixture.fakes[old_controller].leader_ms = 5000;
@@ -366,12 +357,10 @@ leaderless_controller_causes_failover(void **state)
 	fixture_stop(&fixture);
 }
 
-static void
-silent_controller_causes_failover(void **state)
+TEST(silent_controller_causes_failover)
 {
 	struct fixture fixture;
 
-	UNUSED(state);
 	begin(&fixture, 2);
 	old_controller = current_controller(&fixture);
 	fixture.fakes[old_controller].silent = true;
@@ -379,12 +368,10 @@ silent_controller_causes_failover(void **state)
 	fixture_stop(&fixture);
 }
 
-static void
-unregistered_agent_still_catches_up(void **state)
+TEST(unregistered_agent_still_catches_up)
 {
 	struct fixture fixture;
 
-	UNUSED(state);
 	fixture_start(&fixture, 1);
 	fixture.no_leader = true;
 	fixture.config.controller_timeout_ms = 60000;
@@ -404,12 +391,10 @@ registered_twice(struct fixture *fixture)
 	return fixture->fakes[0].requests[WIRE_ENROLL] == 2;
 }
 
-static void
-deleted_agent_registers_again(void **state)
+TEST(deleted_agent_registers_again)
 {
 	struct fixture fixture;
 
-	UNUSED(state);
 	begin(&fixture, 1);
 	fixture_run_until(&fixture, fixture_acked);
 	assert_int_equal(fixture.fakes[0].requests[WIRE_ENROLL], 1);
@@ -420,12 +405,10 @@ deleted_agent_registers_again(void **state)
 	fixture_stop(&fixture);
 }
 
-static void
-region_without_stream_follows_wildcard(void **state)
+TEST(region_without_stream_follows_wildcard)
 {
 	struct fixture fixture;
 
-	UNUSED(state);
 	fixture_start(&fixture, 1);
 	fixture.stream = "*";
 	fixture.revision = 5;
@@ -457,12 +440,10 @@ has_no_diagnosis(struct fixture *fixture)
 	    "connection_errors"));
 }
 
-static void
-status_diagnoses_unreachable_controller(void **state)
+TEST(status_diagnoses_unreachable_controller)
 {
 	struct fixture fixture;
 
-	UNUSED(state);
 	begin(&fixture, 1);
 	assert_true(has_no_diagnosis(&fixture));
 	fixture.fakes[0].silent = true;
@@ -486,13 +467,11 @@ goodbye_is_complete(struct fixture *fixture)
 	return fixture->bye && acknowledged;
 }
 
-static void
-an_agent_starts_without_any_controller(void **state)
+TEST(an_agent_starts_without_any_controller)
 {
 	struct fixture fixture;
 	size_t i;
 
-	UNUSED(state);
 	fixture_start(&fixture, 2);
 	fixture_directory(&fixture);
 	fixture.revision = 5;
@@ -524,13 +503,11 @@ id_is_taken(struct fixture *fixture)
 }
 
 /* The agent's previous process holds the ID for a few more seconds. */
-static void
-restart_is_not_reported_as_duplicate_id(void **state)
+TEST(restart_is_not_reported_as_duplicate_id)
 {
 	static const char *hook[] = { "true", NULL };
 	struct fixture fixture;
 
-	UNUSED(state);
 	fixture_start(&fixture, 1);
 	fixture.config.scale_command = (struct config_list){ hook, 1 };
 	fixture.id_taken = fixture.id_waits = true;
@@ -543,12 +520,10 @@ restart_is_not_reported_as_duplicate_id(void **state)
 	fixture_stop(&fixture);
 }
 
-static void
-goodbye_is_sent_and_acknowledged(void **state)
+TEST(goodbye_is_sent_and_acknowledged)
 {
 	struct fixture fixture;
 
-	UNUSED(state);
 	begin(&fixture, 1);
 	fixture_run_until(&fixture, fixture_acked);
 	agent_sync_goodbye(fixture.sync, on_goodbye_acknowledged, &acknowledged);
@@ -569,8 +544,7 @@ all_got_reports(struct fixture *fixture)
 	return true;
 }
 
-static void
-closed_buckets_go_to_every_controller_once(void **state)
+TEST(closed_buckets_go_to_every_controller_once)
 {
 	struct fixture fixture;
 	uint64_t requests = 0, seqs = 0;
@@ -578,7 +552,6 @@ closed_buckets_go_to_every_controller_once(void **state)
 	size_t i;
 	uint32_t k;
 
-	UNUSED(state);
 	begin(&fixture, 3);
 	for (i = 0; i < 7; i++)
 		assert_true(buckets_add_outcome(fixture.buckets, STR(PAYMENTS),
@@ -621,12 +594,10 @@ has_status_with_buckets(struct fixture *fixture)
 	return false;
 }
 
-static void
-status_and_check_in_travel_with_reports(void **state)
+TEST(status_and_check_in_travel_with_reports)
 {
 	struct fixture fixture;
 
-	UNUSED(state);
 	begin(&fixture, 1);
 	assert_true(buckets_add_outcome(fixture.buckets, STR(PAYMENTS),
 	    &(struct outcome){ .count = 1 }, clock_wall_ns() / NS_PER_S));
@@ -636,13 +607,11 @@ status_and_check_in_travel_with_reports(void **state)
 	fixture_stop(&fixture);
 }
 
-static void
-queued_reports_are_delivered_after_outage(void **state)
+TEST(queued_reports_are_delivered_after_outage)
 {
 	struct fixture fixture;
 	struct outcome outcome = { .duration_ms = 12, .count = 1 };
 
-	UNUSED(state);
 	begin(&fixture, 1);
 	fake_controller_stop(&fixture.fakes[0]);
 	fixture_run_for(&fixture, 300);
@@ -655,23 +624,6 @@ queued_reports_are_delivered_after_outage(void **state)
 	/* Delivery starts with the first queued report. */
 	assert_int_equal(wire_u64_or(fixture.reports[0], "seq", 99), 0);
 	fixture_stop(&fixture);
-}
-
-/* The handshakes of a thousand reconnecting agents take a minute or two. */
-static void
-reachable_controller_gets_longer_timeout(void **state)
-{
-	static const uint64_t unreachable[] = { 1, 2, 3, 4, 4, 4 };
-	static const uint64_t reachable[] = { 4, 8, 16, 32, 32, 32 };
-
-	UNUSED(state);
-	for (size_t i = 0; i < ARRAY_LEN(unreachable); i++) {
-		assert_int_equal(subscription_timeout_factor(i, false),
-		    unreachable[i]);
-		assert_int_equal(subscription_timeout_factor(i, true),
-		    reachable[i]);
-	}
-	assert_int_equal(subscription_timeout_factor(UINT64_MAX, true), 32);
 }
 
 /* Queues more reports than fit, and polls. */
@@ -707,12 +659,10 @@ got_overflow(struct fixture *fixture)
 	return false;
 }
 
-static void
-overflow_is_reported_unless_the_controller_is_unreachable(void **state)
+TEST(overflow_is_reported_unless_the_controller_is_unreachable)
 {
 	struct fixture fixture;
 
-	UNUSED(state);
 	begin(&fixture, 1);
 	net_timer_stop(fixture.poll_timer);
 	for (int i = 0; i < 3 * NODE_UNREACHED_S; i++)
@@ -725,43 +675,4 @@ overflow_is_reported_unless_the_controller_is_unreachable(void **state)
 	}
 	fixture_run_until(&fixture, got_overflow);
 	fixture_stop(&fixture);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(an_agent_catches_up_and_follows),
-		cmocka_unit_test(
-		    reachable_controller_gets_longer_timeout),
-		cmocka_unit_test(an_agent_of_an_empty_state_is_in_sync),
-		cmocka_unit_test(gap_triggers_catch_up),
-		cmocka_unit_test(heartbeat_reveals_lost_publication),
-		cmocka_unit_test(catch_up_is_paginated),
-		cmocka_unit_test(agent_that_gets_a_target_changes_to_the_full_feed),
-		cmocka_unit_test(
-		    invalid_update_is_rejected_and_reported),
-		cmocka_unit_test(older_timeline_is_ignored),
-		cmocka_unit_test(only_a_current_controller_rewinds_the_state),
-		cmocka_unit_test(digest_is_compared_at_its_own_revision),
-		cmocka_unit_test(foreign_cluster_is_ignored),
-		cmocka_unit_test(
-		    leaderless_controller_causes_failover),
-		cmocka_unit_test(silent_controller_causes_failover),
-		cmocka_unit_test(
-		    unregistered_agent_still_catches_up),
-		cmocka_unit_test(
-		    deleted_agent_registers_again),
-		cmocka_unit_test(region_without_stream_follows_wildcard),
-		cmocka_unit_test(status_diagnoses_unreachable_controller),
-		cmocka_unit_test(an_agent_starts_without_any_controller),
-		cmocka_unit_test(restart_is_not_reported_as_duplicate_id),
-		cmocka_unit_test(goodbye_is_sent_and_acknowledged),
-		cmocka_unit_test(closed_buckets_go_to_every_controller_once),
-		cmocka_unit_test(status_and_check_in_travel_with_reports),
-		cmocka_unit_test(queued_reports_are_delivered_after_outage),
-		cmocka_unit_test(overflow_is_reported_unless_the_controller_is_unreachable),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,11 +1,6 @@
 /* Tests the table-driven decoding and encoding of rows. */
-#include <stdarg.h>
-#include <stddef.h>
-#include <setjmp.h>
-#include <stdint.h>
-#include <cmocka.h>
-
 #include "api/row/row.h"
+#include "unit/harness.h"
 
 static struct arena *arena;
 
@@ -25,6 +20,8 @@ end(void **state)
 	return 0;
 }
 
+TEST_GROUP_FIXTURE(begin, end);
+
 static struct value
 json(const char *text)
 {
@@ -35,12 +32,10 @@ json(const char *text)
 	return v;
 }
 
-static void
-fields_and_nested_rows_are_decoded(void **state)
+TEST(fields_and_nested_rows_are_decoded)
 {
 	struct row_circuit c;
 
-	UNUSED(state);
 	row_circuit_read(json("{\"key\": \"eu/shop/circuit/db\","
 	    "\"mode\": \"forced_open\", \"state\": \"half_open\","
 	    "\"since\": 12, \"generation\": 3, \"permits\": {\"total\": 10,"
@@ -57,15 +52,13 @@ fields_and_nested_rows_are_decoded(void **state)
 	assert_false(c.override.known);
 }
 
-static void
-absent_or_mistyped_field_reads_as_fallback(void **state)
+TEST(absent_or_mistyped_field_reads_as_fallback)
 {
 	static const char odd[] = "{\"tick\": \"x\", \"desired\": -1,"
 	    "\"override\": 3, \"spec\": null, \"version\": null, \"key\": 5,"
 	    "\"memory\": null}";
 	static const char *const texts[] = { "{}", "null", "7", odd };
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(texts); i++) {
 		struct row_target t;
 
@@ -93,8 +86,7 @@ assert_json(struct value v, const char *text)
 	buf_fini(&out);
 }
 
-static void
-encoded_row_uses_decoder_keys(void **state)
+TEST(encoded_row_uses_decoder_keys)
 {
 	struct value row = ROW_WRITE(arena, circuit,
 	    .state = row_enum_value(ROW_ENUM_state, ROW_OPEN),
@@ -102,7 +94,6 @@ encoded_row_uses_decoder_keys(void **state)
 	    .override = ROW_WRITE(arena, override, .user = value_string(STR("ann"))));
 	struct row_circuit c;
 
-	UNUSED(state);
 	assert_json(row, "{\"opens\":0,\"override\":{\"user\":\"ann\"},"
 	    "\"state\":\"open\"}");
 	row_circuit_read(row, &c);
@@ -110,13 +101,11 @@ encoded_row_uses_decoder_keys(void **state)
 	assert_true(str_eq_c(c.override.user, "ann"));
 }
 
-static void
-rewrite_preserves_unknown_fields(void **state)
+TEST(rewrite_preserves_unknown_fields)
 {
 	struct value was = json("{\"desired\": 3, \"later\": [1],"
 	    "\"override\": {}, \"reason\": \"x\"}");
 
-	UNUSED(state);
 	assert_json(ROW_REWRITE(arena, was, target, .override = VALUE_NIL,
 	    .desired = value_int(4), .tick = value_int(7)),
 	    "{\"desired\":4,\"later\":[1],\"reason\":\"x\",\"tick\":7}");
@@ -124,12 +113,10 @@ rewrite_preserves_unknown_fields(void **state)
 	    .desired = value_int(4), .override = VALUE_NIL), "{\"desired\":4}");
 }
 
-static void
-enum_names_round_trip(void **state)
+TEST(enum_names_round_trip)
 {
 	int word = -1;
 
-	UNUSED(state);
 #define X(ident, text) \
 	assert_true(row_enum_parse(LIST, STR(text), &word)); \
 	assert_int_equal(word, ROW_##ident); \
@@ -142,21 +129,4 @@ enum_names_round_trip(void **state)
 #undef LIST
 #undef X
 	assert_false(row_enum_parse(ROW_ENUM_state, STR("opened"), &word));
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(fields_and_nested_rows_are_decoded),
-		cmocka_unit_test(
-		    absent_or_mistyped_field_reads_as_fallback),
-		cmocka_unit_test(
-		    encoded_row_uses_decoder_keys),
-		cmocka_unit_test(
-		    rewrite_preserves_unknown_fields),
-		cmocka_unit_test(enum_names_round_trip),
-	};
-
-	return cmocka_run_group_tests(tests, begin, end);
 }

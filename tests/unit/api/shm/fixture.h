@@ -1,16 +1,11 @@
 /* Test fixture: a directory with a circuit table, this user's ring and one circuit. */
 #pragma once
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
-
-#include <cmocka.h>
 
 #include "api/shm/shm.h"
 #include "regent/circuit.h"
+#include "unit/harness.h"
 
 #define KEY "eu/shop/circuit/payments"
 

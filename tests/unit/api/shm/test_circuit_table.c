@@ -23,14 +23,12 @@ check(struct regent_circuit *circuit)
 	return answer;
 }
 
-static void
-closed_circuit_allows_calls(void **state)
+TEST(closed_circuit_allows_calls)
 {
 	struct regent_circuit_decision answer;
 	struct regent_circuit *circuit;
 	struct shm_env env;
 
-	UNUSED(state);
 	shm_env_init(&env, "");
 	circuit = shm_env_open(&env, KEY);
 	answer = check(circuit);
@@ -42,14 +40,12 @@ closed_circuit_allows_calls(void **state)
 	shm_env_fini(&env);
 }
 
-static void
-open_circuit_denies_with_retry_time(void **state)
+TEST(open_circuit_denies_with_retry_time)
 {
 	struct regent_circuit_decision answer;
 	struct regent_circuit *circuit;
 	struct shm_env env;
 
-	UNUSED(state);
 	shm_env_init(&env, "");
 	circuit = shm_env_open(&env, KEY);
 	env.entry.retry_ns = clock_mono_ns() + S(50);
@@ -73,13 +69,11 @@ open_circuit_denies_with_retry_time(void **state)
 	shm_env_fini(&env);
 }
 
-static void
-denial_is_counted(void **state)
+TEST(denial_is_counted)
 {
 	struct regent_circuit *circuit;
 	struct shm_env env;
 
-	UNUSED(state);
 	shm_env_init(&env, "");
 	circuit = shm_env_open(&env, KEY);
 	shm_env_publish(&env, CIRCUIT_OPEN, 1);
@@ -111,8 +105,7 @@ name_of(struct regent_circuit *circuit, struct regent_circuit_status *status)
 	return status->name;
 }
 
-static void
-circuit_is_found_by_key_or_suffix(void **state)
+TEST(circuit_is_found_by_key_or_suffix)
 {
 	static const char *const names[] = { "eu/shop/circuit/payments",
 		"eu/shop/circuit/mail", "eu/bank/circuit/mail" };
@@ -120,7 +113,6 @@ circuit_is_found_by_key_or_suffix(void **state)
 	struct regent_circuit *circuit;
 	struct shm_env env;
 
-	UNUSED(state);
 	shm_env_init(&env, "");
 	put(&env, names, 3);
 	circuit = shm_env_open(&env, "payments");
@@ -150,15 +142,13 @@ circuit_is_found_by_key_or_suffix(void **state)
 	shm_env_fini(&env);
 }
 
-static void
-settings_are_passed_unchanged(void **state)
+TEST(settings_are_passed_unchanged)
 {
 	struct regent_circuit_status status;
 	struct regent_circuit *circuit;
 	char text[2 * CIRCUIT_SETTINGS_SIZE];
 	struct shm_env env;
 
-	UNUSED(state);
 	shm_env_init(&env, "");
 	circuit = shm_env_open(&env, KEY);
 	env.entry.settings = STR("{\"timeout_ms\":250}");
@@ -185,13 +175,11 @@ settings_are_passed_unchanged(void **state)
 
 /* -- without an agent ----------------------------------------------------- */
 
-static void
-open_state_expires_without_agent(void **state)
+TEST(open_state_expires_without_agent)
 {
 	struct regent_circuit *circuit;
 	struct shm_env env;
 
-	UNUSED(state);
 	shm_env_init(&env, "");
 	circuit = shm_env_open(&env, KEY);
 	env.entry.until_ns = clock_mono_ns() - S(1);
@@ -208,13 +196,11 @@ open_state_expires_without_agent(void **state)
 	shm_env_fini(&env);
 }
 
-static void
-no_agent_allows_calls_and_drops_reports(void **state)
+TEST(no_agent_allows_calls_and_drops_reports)
 {
 	struct regent_circuit_decision answer;
 	struct regent_circuit *circuit;
 
-	UNUSED(state);
 	assert_int_equal(regent_circuit_open("/tmp/regent-no-such", "payments",
 	    &circuit), 0);
 	answer = check(circuit);
@@ -236,15 +222,13 @@ wait_for_state(struct regent_circuit *circuit, enum regent_circuit_state due)
 	return check(circuit).state == due;
 }
 
-static void
-late_agent_is_detected(void **state)
+TEST(late_agent_is_detected)
 {
 	struct circuit_table *table;
 	struct regent_circuit *circuit;
 	struct shm_env env;
 	char dir[128];
 
-	UNUSED(state);
 	shm_env_init(&env, "");
 	IGNORE_RESULT(snprintf(dir, sizeof(dir), "%s/later", env.dir));
 	assert_int_equal(regent_circuit_open(dir, "payments", &circuit), 0);
@@ -257,13 +241,11 @@ late_agent_is_detected(void **state)
 	shm_env_fini(&env);
 }
 
-static void
-late_circuit_is_detected(void **state)
+TEST(late_circuit_is_detected)
 {
 	struct regent_circuit *circuit, *other;
 	struct shm_env env;
 
-	UNUSED(state);
 	shm_env_init(&env, "");
 	circuit = shm_env_open(&env, KEY);
 	other = shm_env_open(&env, "eu/shop/circuit/other");
@@ -279,13 +261,11 @@ late_circuit_is_detected(void **state)
 	shm_env_fini(&env);
 }
 
-static void
-agent_restart_is_detected_immediately(void **state)
+TEST(agent_restart_is_detected_immediately)
 {
 	struct regent_circuit *circuit;
 	struct shm_env env;
 
-	UNUSED(state);
 	shm_env_init(&env, "");
 	circuit = shm_env_open(&env, KEY);
 	assert_int_equal(check(circuit).state, REGENT_CIRCUIT_CLOSED);
@@ -297,8 +277,7 @@ agent_restart_is_detected_immediately(void **state)
 	shm_env_fini(&env);
 }
 
-static void
-recreated_files_are_reopened(void **state)
+TEST(recreated_files_are_reopened)
 {
 	struct regent_circuit_decision answer;
 	struct regent_circuit *circuit;
@@ -306,7 +285,6 @@ recreated_files_are_reopened(void **state)
 	struct shm_env env;
 	unsigned i;
 
-	UNUSED(state);
 	shm_env_init(&env, "");
 	circuit = shm_env_open(&env, KEY);
 	IGNORE_RESULT(snprintf(path, sizeof(path), "%s/table", env.dir));
@@ -334,8 +312,7 @@ recreated_files_are_reopened(void **state)
 }
 
 /* The agent survives external damage to the file and repairs it. */
-static void
-damaged_or_deleted_table_is_recreated(void **state)
+TEST(damaged_or_deleted_table_is_recreated)
 {
 	struct regent_circuit *circuit;
 	struct diag diag = { 0 };
@@ -343,7 +320,6 @@ damaged_or_deleted_table_is_recreated(void **state)
 	struct shm_env env;
 	int variant;
 
-	UNUSED(state);
 	shm_env_init(&env, "");
 	IGNORE_RESULT(snprintf(path, sizeof(path), "%s/table", env.dir));
 	assert_false(circuit_table_repair(env.table, &diag));
@@ -369,14 +345,12 @@ damaged_or_deleted_table_is_recreated(void **state)
 
 /* -- the directory -------------------------------------------------------- */
 
-static void
-second_agent_is_refused(void **state)
+TEST(second_agent_is_refused)
 {
 	struct circuit_table *second;
 	struct diag diag = { 0 };
 	struct shm_env env;
 
-	UNUSED(state);
 	shm_env_init(&env, "");
 	assert_int_equal(circuit_table_open(env.dir, "", &second, &diag),
 	    ERR_BUSY);
@@ -395,13 +369,11 @@ mode_of(const struct shm_env *env, const char *name)
 	return st.st_mode & 07777;
 }
 
-static void
-table_is_public_and_ring_is_private(void **state)
+TEST(table_is_public_and_ring_is_private)
 {
 	char ring[32];
 	struct shm_env env;
 
-	UNUSED(state);
 	shm_env_init(&env, "");
 	IGNORE_RESULT(snprintf(ring, sizeof(ring), "ring.%u", geteuid()));
 	assert_int_equal(mode_of(&env, "table"), 0644);
@@ -410,15 +382,13 @@ table_is_public_and_ring_is_private(void **state)
 	shm_env_fini(&env);
 }
 
-static void
-new_directory_is_world_accessible(void **state)
+TEST(new_directory_is_world_accessible)
 {
 	struct circuit_table *table;
 	mode_t before = umask(077);
 	struct shm_env env;
 	char dir[128];
 
-	UNUSED(state);
 	shm_env_init(&env, "");
 	IGNORE_RESULT(snprintf(dir, sizeof(dir), "%s/a/b", env.dir));
 	assert_int_equal(circuit_table_open(dir, "", &table, NULL), OK);
@@ -430,14 +400,12 @@ new_directory_is_world_accessible(void **state)
 	IGNORE_RESULT(umask(before));
 }
 
-static void
-world_writable_directory_is_refused(void **state)
+TEST(world_writable_directory_is_refused)
 {
 	struct circuit_table *table;
 	struct diag diag = { 0 };
 	char dir[] = "/tmp/regent-circuit-XXXXXX";
 
-	UNUSED(state);
 	assert_non_null(mkdtemp(dir));
 	assert_int_equal(chmod(dir, 01777), 0);
 	assert_int_equal(circuit_table_open(dir, "", &table, &diag),
@@ -445,13 +413,11 @@ world_writable_directory_is_refused(void **state)
 	assert_int_equal(rmdir(dir), 0);
 }
 
-static void
-damaged_table_is_replaced(void **state)
+TEST(damaged_table_is_replaced)
 {
 	char path[128];
 	struct shm_env env;
 
-	UNUSED(state);
 	shm_env_init(&env, "");
 	IGNORE_RESULT(snprintf(path, sizeof(path), "%s/table", env.dir));
 	circuit_table_close(env.table);
@@ -475,8 +441,7 @@ keep_slot(void *slot, const struct circuit_record *record)
 	*(unsigned *)slot = record->slot;
 }
 
-static void
-full_table_refuses_and_reuses_slots(void **state)
+TEST(full_table_refuses_and_reuses_slots)
 {
 	struct regent_circuit_decision answer;
 	struct regent_circuit *last;
@@ -484,7 +449,6 @@ full_table_refuses_and_reuses_slots(void **state)
 	struct shm_env env;
 	unsigned i;
 
-	UNUSED(state);
 	assert_true(CIRCUIT_SLOTS_MAX > 20000);
 	shm_env_init(&env, "");
 	circuit_table_begin(env.table);
@@ -538,8 +502,7 @@ reader_main(void *data)
 	return NULL;
 }
 
-static void
-concurrent_reads_are_consistent(void **state)
+TEST(concurrent_reads_are_consistent)
 {
 	struct reader reader = { 0 };
 	struct shm_env env;
@@ -547,7 +510,6 @@ concurrent_reads_are_consistent(void **state)
 	char text[64];
 	uint64_t i;
 
-	UNUSED(state);
 	shm_env_init(&env, "");
 	reader.circuit = shm_env_open(&env, KEY);
 	for (i = 1; i <= 20000; i++) {
@@ -580,15 +542,13 @@ publish_forever(struct shm_env *env)
 
 /* An agent that publishes continuously is killed, and its successor adopts the
  * table. */
-static void
-table_is_readable_after_agent_is_killed(void **state)
+TEST(table_is_readable_after_agent_is_killed)
 {
 	struct regent_circuit_status status;
 	struct regent_circuit *circuit;
 	struct shm_env env;
 	unsigned round;
 
-	UNUSED(state);
 	shm_env_init(&env, "");
 	circuit = shm_env_open(&env, KEY);
 	/* An agent that is killed before publishing leaves this state. */
@@ -616,40 +576,4 @@ table_is_readable_after_agent_is_killed(void **state)
 	}
 	regent_circuit_close(circuit);
 	shm_env_fini(&env);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(closed_circuit_allows_calls),
-		cmocka_unit_test(
-		    open_circuit_denies_with_retry_time),
-		cmocka_unit_test(denial_is_counted),
-		cmocka_unit_test(
-		    circuit_is_found_by_key_or_suffix),
-		cmocka_unit_test(settings_are_passed_unchanged),
-		cmocka_unit_test(
-		    open_state_expires_without_agent),
-		cmocka_unit_test(
-		    no_agent_allows_calls_and_drops_reports),
-		cmocka_unit_test(late_agent_is_detected),
-		cmocka_unit_test(late_circuit_is_detected),
-		cmocka_unit_test(agent_restart_is_detected_immediately),
-		cmocka_unit_test(
-		    recreated_files_are_reopened),
-		cmocka_unit_test(damaged_or_deleted_table_is_recreated),
-		cmocka_unit_test(second_agent_is_refused),
-		cmocka_unit_test(
-		    table_is_public_and_ring_is_private),
-		cmocka_unit_test(new_directory_is_world_accessible),
-		cmocka_unit_test(world_writable_directory_is_refused),
-		cmocka_unit_test(damaged_table_is_replaced),
-		cmocka_unit_test(full_table_refuses_and_reuses_slots),
-		cmocka_unit_test(concurrent_reads_are_consistent),
-		cmocka_unit_test(
-		    table_is_readable_after_agent_is_killed),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

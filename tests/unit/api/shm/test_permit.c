@@ -43,14 +43,12 @@ probes(struct regent_circuit *circuit, unsigned n)
 	return allowed;
 }
 
-static void
-half_open_without_permits_denies(void **state)
+TEST(half_open_without_permits_denies)
 {
 	struct regent_circuit_decision answer;
 	struct regent_circuit *circuit;
 	struct shm_env env;
 
-	UNUSED(state);
 	shm_env_init(&env, "");
 	circuit = shm_env_open(&env, "payments");
 	shm_env_publish(&env, HALF_OPEN, 2);
@@ -61,14 +59,12 @@ half_open_without_permits_denies(void **state)
 	shm_env_fini(&env);
 }
 
-static void
-probes_match_granted_permits(void **state)
+TEST(probes_match_granted_permits)
 {
 	struct regent_circuit *circuit;
 	struct shm_env env;
 	unsigned given;
 
-	UNUSED(state);
 	shm_env_init(&env, "");
 	circuit = shm_env_open(&env, "payments");
 	shm_env_publish(&env, HALF_OPEN, 2);
@@ -84,15 +80,13 @@ probes_match_granted_permits(void **state)
 	shm_env_fini(&env);
 }
 
-static void
-unused_permit_can_be_revoked(void **state)
+TEST(unused_permit_can_be_revoked)
 {
 	struct circuit_slot_info place;
 	struct regent_circuit *circuit;
 	struct shm_env env;
 	unsigned given;
 
-	UNUSED(state);
 	shm_env_init(&env, "");
 	circuit = shm_env_open(&env, "payments");
 	shm_env_publish(&env, HALF_OPEN, 2);
@@ -108,14 +102,12 @@ unused_permit_can_be_revoked(void **state)
 	shm_env_fini(&env);
 }
 
-static void
-old_generation_permits_are_invalid(void **state)
+TEST(old_generation_permits_are_invalid)
 {
 	struct regent_circuit *circuit;
 	struct shm_env env;
 	unsigned given;
 
-	UNUSED(state);
 	shm_env_init(&env, "");
 	circuit = shm_env_open(&env, "payments");
 	shm_env_publish(&env, HALF_OPEN, 2);
@@ -138,14 +130,12 @@ old_generation_permits_are_invalid(void **state)
 	shm_env_fini(&env);
 }
 
-static void
-probe_report_is_flagged(void **state)
+TEST(probe_report_is_flagged)
 {
 	struct regent_circuit_decision answer;
 	struct regent_circuit *circuit;
 	struct shm_env env;
 
-	UNUSED(state);
 	shm_env_init(&env, "");
 	circuit = shm_env_open(&env, "payments");
 	shm_env_publish(&env, HALF_OPEN, 2);
@@ -211,8 +201,7 @@ spawn_probers(struct probers *probers)
 
 /* Four processes of four threads request probes continuously while generations
  * change and permits are granted and revoked. */
-static void
-permits_are_exact_under_concurrency(void **state)
+TEST(permits_are_exact_under_concurrency)
 {
 	struct probers *probers = mmap(NULL, sizeof(*probers), PROT_READ | PROT_WRITE,
 	    MAP_SHARED | MAP_ANONYMOUS, -1, 0);
@@ -221,7 +210,6 @@ permits_are_exact_under_concurrency(void **state)
 	unsigned round, i, given, out[ROUNDS];
 	int status;
 
-	UNUSED(state);
 	shm_env_init(env, "");
 	env->stamp = shm_env_slot(env).stamp + 1;
 	spawn_probers(probers);
@@ -257,22 +245,4 @@ permits_are_exact_under_concurrency(void **state)
 		    out[round]);
 	shm_env_fini(env);
 	assert_int_equal(munmap(probers, sizeof(*probers)), 0);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(half_open_without_permits_denies),
-		cmocka_unit_test(
-		    probes_match_granted_permits),
-		cmocka_unit_test(unused_permit_can_be_revoked),
-		cmocka_unit_test(
-		    old_generation_permits_are_invalid),
-		cmocka_unit_test(probe_report_is_flagged),
-		cmocka_unit_test(
-		    permits_are_exact_under_concurrency),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

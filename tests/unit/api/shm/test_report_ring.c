@@ -45,13 +45,11 @@ report(struct regent_circuit *circuit, unsigned call, int64_t latency_ns)
 	assert_true(regent_circuit_report(circuit, &answer, call, latency_ns));
 }
 
-static void
-reports_are_drained(void **state)
+TEST(reports_are_drained)
 {
 	struct regent_circuit *circuit;
 	struct shm_env env;
 
-	UNUSED(state);
 	shm_env_init(&env, "");
 	circuit = shm_env_open(&env, "payments");
 	report(circuit, REGENT_CALL_OK, 1000000); /* 1 ms: 2^9.97 us */
@@ -76,15 +74,13 @@ reports_are_drained(void **state)
 	shm_env_fini(&env);
 }
 
-static void
-report_carries_stamp_of_its_check(void **state)
+TEST(report_carries_stamp_of_its_check)
 {
 	struct regent_circuit_decision answer;
 	struct regent_circuit *circuit;
 	struct shm_env env;
 	unsigned stamp;
 
-	UNUSED(state);
 	shm_env_init(&env, "");
 	circuit = shm_env_open(&env, "payments");
 	stamp = shm_env_slot(&env).stamp;
@@ -103,15 +99,13 @@ report_carries_stamp_of_its_check(void **state)
 }
 
 /* Any number of identical calls needs only one word. */
-static void
-identical_calls_share_a_word(void **state)
+TEST(identical_calls_share_a_word)
 {
 	struct regent_circuit *circuit;
 	struct shm_env env;
 	const unsigned n = 3000000; /* exceeds one word's counter */
 	unsigned i;
 
-	UNUSED(state);
 	shm_env_init(&env, "");
 	circuit = shm_env_open(&env, "payments");
 	for (i = 0; i < n; i++)
@@ -138,14 +132,12 @@ admit_many(void *data)
 }
 
 /* This holds with and without a thread-private word, and during drains. */
-static void
-admitted_call_is_reported_once(void **state)
+TEST(admitted_call_is_reported_once)
 {
 	struct regent_circuit *circuits[2];
 	pthread_t threads[LETTERS];
 	struct shm_env env;
 
-	UNUSED(state);
 	shm_env_init(&env, "");
 	for (unsigned i = 0; i < 2; i++)
 		circuits[i] = shm_env_open(&env, "payments");
@@ -183,8 +175,7 @@ fill(const struct shm_env *env, struct circuit_ring_map *map, unsigned n_free)
 			    k < n_free ? 0 : other);
 }
 
-static void
-full_ring_drops_and_counts(void **state)
+TEST(full_ring_drops_and_counts)
 {
 	struct regent_circuit_decision answer;
 	struct regent_circuit *circuit;
@@ -193,7 +184,6 @@ full_ring_drops_and_counts(void **state)
 	unsigned i;
 	int fd;
 
-	UNUSED(state);
 	shm_env_init(&env, "");
 	circuit = shm_env_open(&env, "payments");
 	map = map_ring(&env, &fd);
@@ -214,8 +204,7 @@ full_ring_drops_and_counts(void **state)
 }
 
 /* A probe sequence continues from the last word to the first. */
-static void
-probing_wraps_around(void **state)
+TEST(probing_wraps_around)
 {
 	struct regent_circuit_decision answer;
 	struct regent_circuit *circuit;
@@ -225,7 +214,6 @@ probing_wraps_around(void **state)
 	double ns;
 	int fd;
 
-	UNUSED(state);
 	shm_env_init(&env, "");
 	circuit = shm_env_open(&env, "payments");
 	map = map_ring(&env, &fd);
@@ -253,12 +241,10 @@ probing_wraps_around(void **state)
 
 /* Hostile applications */
 
-static void
-garbage_is_harmless(void **state)
+TEST(garbage_is_harmless)
 {
 	uint64_t seed;
 
-	UNUSED(state);
 	for (seed = 1; seed <= 20; seed++) {
 		struct circuit_ring_map *map;
 		struct shm_env env;
@@ -287,15 +273,13 @@ garbage_is_harmless(void **state)
 	}
 }
 
-static void
-truncated_ring_is_recreated(void **state)
+TEST(truncated_ring_is_recreated)
 {
 	struct regent_circuit *circuit;
 	struct circuit_ring_map *map;
 	struct shm_env env;
 	int fd;
 
-	UNUSED(state);
 	shm_env_init(&env, "");
 	map = map_ring(&env, &fd);
 	assert_int_equal(ftruncate(fd, 0), 0);
@@ -315,15 +299,13 @@ truncated_ring_is_recreated(void **state)
 }
 
 /* A blocking open of a leased file would wait 45 s for the holder. */
-static void
-file_lease_does_not_block_agent(void **state)
+TEST(file_lease_does_not_block_agent)
 {
 	struct shm_env env;
 	struct stat before, after;
 	char path[128];
 	int fd;
 
-	UNUSED(state);
 	assert_true(signal(SIGIO, SIG_IGN) != SIG_ERR);
 	shm_env_init(&env, "");
 	circuit_ring_close(env.ring);
@@ -389,8 +371,7 @@ work(void *data)
 /* Multithreaded processes report while the agent drains, and each report that
  * is not dropped arrives once. The table's tick is outdated, as for a suspended
  * thread, so threads keep writing to reclaimed private words. */
-static void
-concurrent_reports_are_counted_once(void **state)
+TEST(concurrent_reports_are_counted_once)
 {
 	uint64_t *dropped = mmap(NULL, 4096, PROT_READ | PROT_WRITE,
 	    MAP_SHARED | MAP_ANONYMOUS, -1, 0);
@@ -398,7 +379,6 @@ concurrent_reports_are_counted_once(void **state)
 	unsigned i, k, ended = 0;
 	pid_t pid;
 
-	UNUSED(state);
 	shm_env_init(&env, "");
 	usleep(1000000);
 	fflush(stdout);
@@ -443,15 +423,13 @@ concurrent_reports_are_counted_once(void **state)
 }
 
 /* A writer that is killed at any instruction loses no counted call. */
-static void
-killed_writer_blocks_nothing(void **state)
+TEST(killed_writer_blocks_nothing)
 {
 	uint64_t *made = mmap(NULL, 4096, PROT_READ | PROT_WRITE,
 	    MAP_SHARED | MAP_ANONYMOUS, -1, 0);
 	struct shm_env env;
 	unsigned round;
 
-	UNUSED(state);
 	shm_env_init(&env, "");
 	fflush(stdout);
 	for (round = 0; round < 60; round++) {
@@ -484,13 +462,11 @@ killed_writer_blocks_nothing(void **state)
 }
 
 /* A killed agent loses only the records that it was draining. */
-static void
-killed_agent_blocks_nothing(void **state)
+TEST(killed_agent_blocks_nothing)
 {
 	struct shm_env env;
 	unsigned round;
 
-	UNUSED(state);
 	shm_env_init(&env, "");
 	fflush(stdout);
 	for (round = 0; round < 30; round++) {
@@ -512,26 +488,4 @@ killed_agent_blocks_nothing(void **state)
 		assert_int_equal(env.calls, 100);
 	}
 	shm_env_fini(&env);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(reports_are_drained),
-		cmocka_unit_test(report_carries_stamp_of_its_check),
-		cmocka_unit_test(identical_calls_share_a_word),
-		cmocka_unit_test(admitted_call_is_reported_once),
-		cmocka_unit_test(full_ring_drops_and_counts),
-		cmocka_unit_test(probing_wraps_around),
-		cmocka_unit_test(garbage_is_harmless),
-		cmocka_unit_test(
-		    truncated_ring_is_recreated),
-		cmocka_unit_test(file_lease_does_not_block_agent),
-		cmocka_unit_test(concurrent_reports_are_counted_once),
-		cmocka_unit_test(killed_writer_blocks_nothing),
-		cmocka_unit_test(killed_agent_blocks_nothing),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

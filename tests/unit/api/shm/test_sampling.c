@@ -8,10 +8,8 @@
 
 enum { HALF_OPEN = 2 };
 
-static void
-share_is_even_for_any_stride(void **state)
+TEST(share_is_even_for_any_stride)
 {
-	UNUSED(state);
 	for (unsigned percent = 1; percent <= 100; percent++) {
 		uint64_t share = circuit_share(percent);
 
@@ -34,15 +32,13 @@ share_is_even_for_any_stride(void **state)
 	assert_int_equal(circuit_share(NAN), 0);
 }
 
-static void
-caller_positions_differ_between_circuits(void **state)
+TEST(caller_positions_differ_between_circuits)
 {
 	uint64_t a = circuit_seed(STR("eu/a/circuit/x"));
 	uint64_t b = circuit_seed(STR("eu/b/circuit/x"));
 	uint64_t half = circuit_share(50);
 	unsigned both = 0;
 
-	UNUSED(state);
 	for (unsigned i = 0; i < 4000; i++) {
 		struct str caller = str_from((const char *)&i, sizeof(i));
 
@@ -71,15 +67,13 @@ admit(struct regent_circuit *circuit, unsigned n)
 }
 
 /* Some servers fork a process per call, and all must share one sequence. */
-static void
-processes_share_one_sequence(void **state)
+TEST(processes_share_one_sequence)
 {
 	struct regent_circuit *circuit;
 	struct shm_env env;
 	unsigned sum = 0;
 	int status;
 
-	UNUSED(state);
 	shm_env_init(&env, "");
 	env.entry.share = circuit_share(25);
 	shm_env_publish(&env, HALF_OPEN, 2);
@@ -108,15 +102,13 @@ processes_share_one_sequence(void **state)
 	shm_env_fini(&env);
 }
 
-static void
-caller_is_consistently_admitted_or_denied(void **state)
+TEST(caller_is_consistently_admitted_or_denied)
 {
 	struct regent_circuit_decision answer;
 	struct regent_circuit *circuit;
 	struct shm_env env;
 	unsigned in = 0;
 
-	UNUSED(state);
 	shm_env_init(&env, "");
 	env.entry.share = circuit_share(30);
 	shm_env_publish(&env, HALF_OPEN, 2);
@@ -137,17 +129,4 @@ caller_is_consistently_admitted_or_denied(void **state)
 	assert_in_range(in, 260, 340);
 	regent_circuit_close(circuit);
 	shm_env_fini(&env);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(share_is_even_for_any_stride),
-		cmocka_unit_test(caller_positions_differ_between_circuits),
-		cmocka_unit_test(processes_share_one_sequence),
-		cmocka_unit_test(caller_is_consistently_admitted_or_denied),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,13 +1,8 @@
 /* Tests the encoding, decoding and validation of wire messages. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
-
 #include "api/wire/wire.h"
+#include "unit/harness.h"
 
 static struct arena *arena;
 static struct diag diag;
@@ -32,14 +27,12 @@ encode(enum wire_type type, const char *fields, struct str body,
 		fail_msg("%s", diag.text);
 }
 
-static void
-message_round_trips(void **state)
+TEST(message_round_trips)
 {
 	struct wire_message message;
 	struct buf out = { 0 };
 	uint64_t n;
 
-	UNUSED(state);
 	encode(WIRE_REQUEST, "{\"id\":7,\"cmd\":\"status\","
 	    "\"args\":{\"a\":[1,\"x\"]},\"seq\":18446744073709551615}",
 	    str_from("\0\xff\1", 3), &out);
@@ -55,8 +48,7 @@ message_round_trips(void **state)
 	buf_fini(&out);
 }
 
-static void
-field_keys_are_the_member_names(void **state)
+TEST(field_keys_are_the_member_names)
 {
 	struct value fields = wire_object(arena, WIRE_FIELDS(catch_up,
 	    .agent = value_string(STR("a1")), .timeline = value_int(4),
@@ -64,7 +56,6 @@ field_keys_are_the_member_names(void **state)
 	struct wire_catch_up decoded;
 	struct buf out = { 0 };
 
-	UNUSED(state);
 	assert_true(value_eq(fields,
 	    json("{\"agent\":\"a1\",\"timeline\":4,\"revision\":0}")));
 	wire_catch_up_read(fields, &decoded);
@@ -77,11 +68,9 @@ field_keys_are_the_member_names(void **state)
 	buf_fini(&out);
 }
 
-static void
-every_message_type_encodes(void **state)
+TEST(every_message_type_encodes)
 {
 	/* Build each message type with its required fields. */
-	UNUSED(state);
 	for (int type = 0; type < WIRE__COUNT; type++) {
 		struct wire_message message = { .type = (enum wire_type)type,
 			.fields = json("{}"), .body = STR("") };
@@ -127,10 +116,8 @@ expect_refused(enum wire_type type, const char *fields, const char *text)
 	buf_fini(&out);
 }
 
-static void
-invalid_field_is_named_in_error(void **state)
+TEST(invalid_field_is_named_in_error)
 {
-	UNUSED(state);
 	expect_refused(WIRE_HELLO, "{\"protocol\":1}",
 	    "message hello: field \"program\" is missing");
 	expect_refused(WIRE_HELLO, "{\"protocol\":-1,\"program\":\"x\"}",
@@ -164,13 +151,11 @@ decode_fails(struct str bytes, enum wire_channel channel, enum err want,
 		fail_msg("got: %s", diag.text);
 }
 
-static void
-malformed_bytes_are_refused(void **state)
+TEST(malformed_bytes_are_refused)
 {
 	struct buf out = { 0 }, map = { 0 };
 	char *big;
 
-	UNUSED(state);
 	decode_fails(STR(""), WIRE_CHANNEL_ADMIN, ERR_INVAL, "empty");
 	decode_fails(STR("\2\0\0\0\0"), WIRE_CHANNEL_ADMIN, ERR_VERSION,
 	    "format 2");
@@ -205,8 +190,7 @@ malformed_bytes_are_refused(void **state)
 	buf_fini(&map);
 }
 
-static void
-oversized_message_is_not_encoded(void **state)
+TEST(oversized_message_is_not_encoded)
 {
 	char *big = mem_zalloc(WIRE_AGENT_MAX);
 	struct wire_message message = { WIRE_BYE,
@@ -214,7 +198,6 @@ oversized_message_is_not_encoded(void **state)
 		str_from(big, WIRE_AGENT_MAX) };
 	struct buf out = { 0 };
 
-	UNUSED(state);
 	buf_add_c(&out, "before");
 	assert_int_equal(wire_encode(&message, &out, &diag), ERR_LIMIT);
 	assert_string_equal(buf_cstr(&out), "before");
@@ -224,14 +207,12 @@ oversized_message_is_not_encoded(void **state)
 	mem_free(big);
 }
 
-static void
-accessors_check_name_and_type(void **state)
+TEST(accessors_check_name_and_type)
 {
 	struct value v = json("{\"s\":\"x\",\"n\":-3,\"b\":true,\"z\":null}");
 	struct str text;
 	uint64_t u;
 
-	UNUSED(state);
 	assert_int_equal(wire_get_str(v, "s", &text, NULL), OK);
 	assert_int_equal(wire_get_u64(v, "n", &u, &diag), ERR_INVAL);
 	assert_string_equal(diag.text,
@@ -260,20 +241,4 @@ teardown(void **state)
 	return 0;
 }
 
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(message_round_trips),
-		cmocka_unit_test(
-		    field_keys_are_the_member_names),
-		cmocka_unit_test(every_message_type_encodes),
-		cmocka_unit_test(invalid_field_is_named_in_error),
-		cmocka_unit_test(malformed_bytes_are_refused),
-		cmocka_unit_test(
-		    oversized_message_is_not_encoded),
-		cmocka_unit_test(accessors_check_name_and_type),
-	};
-
-	return cmocka_run_group_tests(tests, setup, teardown);
-}
+TEST_GROUP_FIXTURE(setup, teardown);

@@ -1,12 +1,6 @@
 /* Tests manifest validation and the diff of manifests against a cluster. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "cli/admin/manifests.h"
+#include "unit/harness.h"
 
 static struct manifest_set objects;
 static struct changes changes;
@@ -28,6 +22,8 @@ end(void **state)
 	arena_free(objects.arena);
 	return 0;
 }
+
+TEST_FIXTURE(begin, end);
 
 static void
 add_file(const char *file, const char *text)
@@ -70,8 +66,7 @@ assert_field(const struct object_change *change, size_t i, const char *path,
 
 /* -- Files ---------------------------------------------------------------- */
 
-static void
-all_errors_are_reported_with_line_numbers(void **state)
+TEST(all_errors_are_reported_with_line_numbers)
 {
 	static const char *const expected[] = {
 		"a.yaml:6:1: ", /* a circuit's key under `targets` */
@@ -85,7 +80,6 @@ all_errors_are_reported_with_line_numbers(void **state)
 		"d.yaml:2:1: ",
 	};
 
-	UNUSED(state);
 	add_file("a.yaml",
 	    "targets:\n"
 	    "  eu/shop/deployment/web:\n"
@@ -109,10 +103,8 @@ all_errors_are_reported_with_line_numbers(void **state)
 			    buf_cstr(&objects.errors));
 }
 
-static void
-empty_file_has_no_objects(void **state)
+TEST(empty_file_has_no_objects)
 {
-	UNUSED(state);
 	add_file("a.yaml", "# nothing yet\n");
 	add_file("b.yaml", "targets:\n");
 	assert_int_equal(objects.n_errors, 0);
@@ -121,10 +113,8 @@ empty_file_has_no_objects(void **state)
 
 /* -- Changes -------------------------------------------------------------- */
 
-static void
-diff_lists_each_changed_field(void **state)
+TEST(diff_lists_each_changed_field)
 {
-	UNUSED(state);
 	add_file("a.yaml",
 	    "targets:\n"
 	    "  eu/shop/deployment/web: {min: 1, max: 12, labels: {tier: a}}\n"
@@ -155,8 +145,7 @@ diff_lists_each_changed_field(void **state)
 	assert_field(&changes.list.items[2], 3, "service", "\"web\"", NULL);
 }
 
-static void
-prune_deletes_only_owned_objects(void **state)
+TEST(prune_deletes_only_owned_objects)
 {
 	static const char *const existing =
 	    "[{\"key\":\"eu/shop/deployment/a\",\"revision\":1,\"spec\":"
@@ -168,7 +157,6 @@ prune_deletes_only_owned_objects(void **state)
 	    "{\"key\":\"eu/shop/deployment/d\",\"revision\":4,\"spec\":"
 	    "{\"min\":1,\"max\":2}}]";
 
-	UNUSED(state);
 	objects.owner = "shop";
 	add_file("a.yaml", "targets: {eu/shop/deployment/a: {min: 1, max: 2}}");
 	find(existing, "[]", false);
@@ -178,18 +166,4 @@ prune_deletes_only_owned_objects(void **state)
 	assert_int_equal(changes.list.n, 1);
 	assert_int_equal(changes.list.items[0].revision, 2);
 	assert_false(value_defined(changes.list.items[0].after));
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-#define TEST(name) cmocka_unit_test_setup_teardown(name, begin, end)
-		TEST(all_errors_are_reported_with_line_numbers),
-		TEST(empty_file_has_no_objects),
-		TEST(diff_lists_each_changed_field),
-		TEST(prune_deletes_only_owned_objects),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

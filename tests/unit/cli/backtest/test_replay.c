@@ -1,11 +1,6 @@
 /* Tests backtests over recorded metrics, and --fail-if conditions on their totals. */
-#include <stdarg.h>
-#include <stddef.h>
-#include <setjmp.h>
-#include <stdint.h>
-#include <cmocka.h>
-
 #include "cli/backtest/replay.h"
+#include "unit/harness.h"
 
 #define KEY "eu/shop/deployment/web"
 #define CIRCUIT "eu/shop/circuit/pay"
@@ -192,49 +187,10 @@ replay(struct arena *arena, unsigned width_s, const char *rules)
 	return replay_both(arena, width_s, SCALING "4", rules, "{" RULES "}", &verdict);
 }
 
-static void
-worst_interval_decides_at_both_resolutions(void **state)
-{
-	static const struct {
-		const char *before, *after;
-		bool fails;
-		const char *text;
-	} cases[] = {
-		{ PEAK, SCALING "2", true, "web: 4 -> 2 replicas for " },
-		{ SCALING "6", SCALING "4", false, "replica-hours -3" },
-		{ ON_ERRORS, OPENS "false", true, "pay: the circuit would stay closed" },
-		{ ON_ERRORS, ON_ERRORS "open if " BETWEEN(1000, 1040), true,
-		    "pay: the circuit would open" },
-		{ ON_ERRORS, OPENS "input.metrics.error_rate > 0.55", false, "unchanged" },
-	};
-	struct arena *arena = arena_new();
-	struct backtest_verdict result;
-
-	UNUSED(state);
-	for (size_t i = 0; i < 2 * ARRAY_LEN(cases); i++) {
-		struct str text;
-
-		backtest_free(replay_both(arena, i % 2 ? BLOCK_MINUTE_S : WINDOW_INTERVAL_S,
-		    cases[i / 2].before, cases[i / 2].after, "{" RULES "}", &result));
-		text = result.reason != NULL ? str_from_c(result.reason) :
-		    value_str(result.comparison.summary);
-		if (str_find(text, str_from_c(cases[i / 2].text), 0) < 0)
-			fail_msg("case %zu: " STR_FMT, i, STR_ARG(text));
-		assert_int_equal(result.verdict,
-		    cases[i / 2].fails ? ROW_VERDICT_FAILED : ROW_VERDICT_PASSED);
-	}
-	backtest_free(replay_both(arena, WINDOW_INTERVAL_S, PEAK, SCALING "1",
-	    "{" RULES ", \"approved_by\": \"root\"}", &result));
-	assert_int_equal(result.verdict, ROW_VERDICT_PASSED);
-	arena_free(arena);
-}
-
-static void
-divergence_is_reported_with_time_and_reason(void **state)
+TEST(divergence_is_reported_with_time_and_reason)
 {
 	static const unsigned widths_s[] = { WINDOW_INTERVAL_S, BLOCK_MINUTE_S };
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(widths_s); i++) {
 		struct arena *arena = arena_new();
 		struct backtest *candidate = replay(arena, widths_s[i],
@@ -269,15 +225,13 @@ divergence_is_reported_with_time_and_reason(void **state)
 }
 
 /* Twice the replicas halve the load on each, so the candidate stops scaling out. */
-static void
-load_is_rescaled_to_candidate_replicas(void **state)
+TEST(load_is_rescaled_to_candidate_replicas)
 {
 	struct arena *arena = arena_new();
 	struct backtest *candidate = replay(arena, WINDOW_INTERVAL_S,
 	    "package scaling\nratio := input.metrics.cpu_avg / 0.25\n");
 	size_t n;
 
-	UNUSED(state);
 	assert_int_equal(backtest_get_targets(candidate, &n)->candidate.replicas,
 	    2 * REPLICAS);
 	backtest_free(candidate);
@@ -285,15 +239,13 @@ load_is_rescaled_to_candidate_replicas(void **state)
 }
 
 /* None of these policies made the recorded decisions. */
-static void
-equal_results_are_not_a_divergence(void **state)
+TEST(equal_results_are_not_a_divergence)
 {
 	static const char *const policies[] = { PEAK, ON_ERRORS,
 		SCALING "1 + rand.intn(\"n\", 15)" };
 	struct arena *arena = arena_new();
 	struct backtest_verdict result;
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(policies); i++) {
 		backtest_free(replay_both(arena, WINDOW_INTERVAL_S, policies[i], policies[i],
 		    "{" RULES "}", &result));
@@ -310,13 +262,11 @@ equal_results_are_not_a_divergence(void **state)
 
 /* Each tick uses the budget three times: once itself, once for the target and
  * once for the circuit. */
-static void
-exhausted_budget_keeps_completed_ticks(void **state)
+TEST(exhausted_budget_keeps_completed_ticks)
 {
 	struct arena *arena = arena_new();
 	struct backtest *candidate;
 
-	UNUSED(state);
 	budget = 3 * 5 + 2;
 	candidate = replay(arena, WINDOW_INTERVAL_S,
 	    "package scaling\ndesired_replicas := 6\n");
@@ -411,8 +361,7 @@ live_ten(struct live *live, int64_t begin_s)
 	commit(live, &result);
 }
 
-static void
-active_policy_reproduces_its_history(void **state)
+TEST(active_policy_reproduces_its_history)
 {
 	enum { HOUR_S = 3600 };
 	const struct backtest_options options = {
@@ -427,7 +376,6 @@ active_policy_reproduces_its_history(void **state)
 	struct value rows;
 	size_t n;
 
-	UNUSED(state);
 	live.tick = pipeline_tick_init(live.fleet, 0, WINDOW_INTERVAL_S * NS_PER_S,
 	    &(struct pipeline_active){ policy, 1, 1, "" });
 	rows = json(live.arena,
@@ -455,23 +403,55 @@ active_policy_reproduces_its_history(void **state)
 	arena_free(live.arena);
 }
 
-static void
-circuits_would_open_when_calls_fail(void **state)
+TEST(worst_interval_decides_at_both_resolutions)
+{
+	static const struct {
+		const char *before, *after;
+		bool fails;
+		const char *text;
+	} cases[] = {
+		{ PEAK, SCALING "2", true, "web: 4 -> 2 replicas for " },
+		{ SCALING "6", SCALING "4", false, "replica-hours -3" },
+		{ ON_ERRORS, OPENS "false", true, "pay: the circuit would stay closed" },
+		{ ON_ERRORS, ON_ERRORS "open if " BETWEEN(1000, 1040), true,
+		    "pay: the circuit would open" },
+		{ ON_ERRORS, OPENS "input.metrics.error_rate > 0.55", false, "unchanged" },
+	};
+	struct arena *arena = arena_new();
+	struct backtest_verdict result;
+
+	for (size_t i = 0; i < 2 * ARRAY_LEN(cases); i++) {
+		struct str text;
+
+		backtest_free(replay_both(arena, i % 2 ? BLOCK_MINUTE_S : WINDOW_INTERVAL_S,
+		    cases[i / 2].before, cases[i / 2].after, "{" RULES "}", &result));
+		text = result.reason != NULL ? str_from_c(result.reason) :
+		    value_str(result.comparison.summary);
+		if (str_find(text, str_from_c(cases[i / 2].text), 0) < 0)
+			fail_msg("case %zu: " STR_FMT, i, STR_ARG(text));
+		assert_int_equal(result.verdict,
+		    cases[i / 2].fails ? ROW_VERDICT_FAILED : ROW_VERDICT_PASSED);
+	}
+	backtest_free(replay_both(arena, WINDOW_INTERVAL_S, PEAK, SCALING "1",
+	    "{" RULES ", \"approved_by\": \"root\"}", &result));
+	assert_int_equal(result.verdict, ROW_VERDICT_PASSED);
+	arena_free(arena);
+}
+
+TEST(circuits_would_open_when_calls_fail)
 {
 	struct arena *arena = arena_new();
 	struct backtest *candidate = replay(arena, WINDOW_INTERVAL_S,
 	    "package circuit_breaker\nimport rego.v1\n"
 	    "open if input.metrics.error_rate > 0.5\n");
 
-	UNUSED(state);
 	assert_int_equal(backtest_get_coverage(candidate).would_open, 2);
 	assert_int_equal(backtest_get_coverage(candidate).opened, 0);
 	backtest_free(candidate);
 	arena_free(arena);
 }
 
-static void
-conditions_are_evaluated_over_totals(void **state)
+TEST(conditions_are_evaluated_over_totals)
 {
 	static const struct {
 		const char *text;
@@ -496,7 +476,6 @@ conditions_are_evaluated_over_totals(void **state)
 	const struct replay_report report = { .baseline = { .replica_hours = 10 },
 		.candidate = { .replica_hours = 13, .reversals = 5 } };
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		struct diag diag = { 0 };
 		bool holds = false;
@@ -507,21 +486,4 @@ conditions_are_evaluated_over_totals(void **state)
 		    (e == OK && holds != (cases[i].holds == 1)))
 			fail_msg("%s: %d, %s", cases[i].text, holds, diag.text);
 	}
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(divergence_is_reported_with_time_and_reason),
-		cmocka_unit_test(load_is_rescaled_to_candidate_replicas),
-		cmocka_unit_test(equal_results_are_not_a_divergence),
-		cmocka_unit_test(exhausted_budget_keeps_completed_ticks),
-		cmocka_unit_test(active_policy_reproduces_its_history),
-		cmocka_unit_test(worst_interval_decides_at_both_resolutions),
-		cmocka_unit_test(circuits_would_open_when_calls_fail),
-		cmocka_unit_test(conditions_are_evaluated_over_totals),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -9,6 +9,8 @@
 
 #include "cli/client/connection.h"
 
+TEST_FIXTURE(certs_setup, certs_teardown);
+
 /* -- Fake resolver for a host with two addresses -------------------------- */
 
 static struct sockaddr_in addresses[2];
@@ -55,8 +57,7 @@ bind_address(int i, bool listens)
 
 /* -- Tests ---------------------------------------------------------------- */
 
-static void
-unresponsive_address_leaves_time_for_the_next(void **state)
+TEST(unresponsive_address_leaves_time_for_the_next)
 {
 	struct admin_conn link = { .fd = -1 };
 	struct diag diag = { 0 };
@@ -71,16 +72,4 @@ unresponsive_address_leaves_time_for_the_next(void **state)
 	pki_close(pki);
 	close(fds[0]);
 	close(fds[1]);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup_teardown(
-		    unresponsive_address_leaves_time_for_the_next,
-		    certs_setup, certs_teardown),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

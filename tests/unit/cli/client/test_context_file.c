@@ -1,13 +1,8 @@
 /* Tests parsing and writing of the context file, and endpoint precedence. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
-
 #include "cli/client/context_file.h"
+#include "unit/harness.h"
 
 static struct arena *arena;
 static struct contexts contexts;
@@ -21,12 +16,10 @@ parse(const char *text)
 	    &diag);
 }
 
-static void
-valid_file_is_parsed(void **state)
+TEST(valid_file_is_parsed)
 {
 	const struct context *c;
 
-	UNUSED(state);
 	assert_int_equal(parse("current: prod\n"
 	    "contexts:\n"
 	    "  prod:\n"
@@ -47,10 +40,8 @@ valid_file_is_parsed(void **state)
 	assert_null(contexts_find(&contexts, "her"));
 }
 
-static void
-empty_file_has_no_contexts(void **state)
+TEST(empty_file_has_no_contexts)
 {
-	UNUSED(state);
 	assert_int_equal(parse(""), OK);
 	assert_int_equal(contexts.n, 0);
 	assert_null(contexts.current);
@@ -60,13 +51,11 @@ empty_file_has_no_contexts(void **state)
 
 /* Uses names that YAML would parse as other types, and paths with special
  * characters. */
-static void
-formatted_file_round_trips(void **state)
+TEST(formatted_file_round_trips)
 {
 	static const char *const servers[] = { "a:1", "b" };
 	struct buf text = { 0 };
 
-	UNUSED(state);
 	contexts = (struct contexts){ .current = "null", .n = 2 };
 	contexts.items[0] = (struct context){ .name = "null",
 		.servers = servers, .n_servers = 2, .pki = "/a b/\"c\": #d" };
@@ -82,8 +71,7 @@ formatted_file_round_trips(void **state)
 	assert_string_equal(contexts_find(&contexts, "1.0")->socket, "/run/x");
 }
 
-static void
-errors_name_file_and_field(void **state)
+TEST(errors_name_file_and_field)
 {
 	static const struct {
 		const char *text, *expected;
@@ -104,7 +92,6 @@ errors_name_file_and_field(void **state)
 		{ "- a", "expected a map" },
 	};
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		assert_int_equal(parse(cases[i].text), ERR_INVAL);
 		if (strstr(diag.text, cases[i].expected) == NULL)
@@ -115,8 +102,7 @@ errors_name_file_and_field(void **state)
 }
 
 /* The precedence is flags, environment, context file, default. */
-static void
-flags_take_precedence_over_environment(void **state)
+TEST(flags_take_precedence_over_environment)
 {
 	static const char *const servers[] = { "a:1" };
 	const struct context nothing = { NULL };
@@ -127,7 +113,6 @@ flags_take_precedence_over_environment(void **state)
 	const struct context named = { .name = "x" };
 	struct context where;
 
-	UNUSED(state);
 	setenv("REGENT_CONTEXTS", "/no/such/file", 1);
 	unsetenv("REGENT_SERVER");
 	unsetenv("REGENT_SOCKET");
@@ -156,8 +141,7 @@ flags_take_precedence_over_environment(void **state)
 }
 
 /* "all" follows the same precedence as a context name. */
-static void
-all_selects_every_context(void **state)
+TEST(all_selects_every_context)
 {
 	const struct context nothing = { NULL };
 	const struct context all = { .name = CONTEXT_ALL };
@@ -165,7 +149,6 @@ all_selects_every_context(void **state)
 	const struct context socket = { .name = CONTEXT_ALL, .socket = "/s" };
 	struct context where;
 
-	UNUSED(state);
 	unsetenv("REGENT_SERVER");
 	unsetenv("REGENT_SOCKET");
 	unsetenv("REGENT_CONTEXT");
@@ -198,17 +181,4 @@ free_arena(void **state)
 	return 0;
 }
 
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(valid_file_is_parsed),
-		cmocka_unit_test(empty_file_has_no_contexts),
-		cmocka_unit_test(formatted_file_round_trips),
-		cmocka_unit_test(errors_name_file_and_field),
-		cmocka_unit_test(flags_take_precedence_over_environment),
-		cmocka_unit_test(all_selects_every_context),
-	};
-
-	return cmocka_run_group_tests(tests, open_arena, free_arena);
-}
+TEST_GROUP_FIXTURE(open_arena, free_arena);

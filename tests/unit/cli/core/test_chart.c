@@ -1,13 +1,8 @@
 /* Tests braille and SVG chart rendering. */
 #include <math.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 
 #include "cli/core/chart.h"
+#include "unit/harness.h"
 
 static struct buf out;
 
@@ -19,51 +14,43 @@ assert_chart(const struct chart *chart, bool color, const char *text)
 	assert_string_equal(buf_cstr(&out), text);
 }
 
-static void
-dots_rise_with_the_points(void **state)
+TEST(dots_rise_with_the_points)
 {
 	const double points[] = { 0, 1, 2, 3, 4, 5, 6, 7 };
 	const struct chart chart = { { { "a", points } }, 1, 8, NULL };
 
-	UNUSED(state);
 	assert_chart(&chart, false, "a: 7 (0 to 7)\n⠀⠀⣠⣾\n⣠⣾⣿⣿\n");
 }
 
-static void
-lines_share_a_scale_and_have_colors(void **state)
+TEST(lines_share_a_scale_and_have_colors)
 {
 	const double low[] = { 1, 1, 1, 1 }, high[] = { 7, 7, 7, 7 };
 	const struct chart chart = { { { "a", low }, { "b", high } }, 2, 4,
 		NULL };
 
-	UNUSED(state);
 	assert_chart(&chart, true,
 	    "a: 1\n\x1b[34m⠀⠀\n⣤⣤\n\x1b[0m"
 	    "b: 7\n\x1b[33m⣿⣿\n⣿⣿\n\x1b[0m");
 }
 
-static void
-missing_points_are_gaps(void **state)
+TEST(missing_points_are_gaps)
 {
 	static const char *const words[] = { "closed", "open", NULL };
 	const double points[] = { 0, NAN, 1, 1 }, none[] = { NAN, NAN };
 	const struct chart chart = { { { "a", points } }, 1, 4, words };
 	const struct chart empty = { { { "b", none } }, 1, 2, NULL };
 
-	UNUSED(state);
 	assert_chart(&chart, false, "a: open (closed to open)\n⠀⣿\n⡀⣿\n");
 	assert_chart(&(struct chart){ { { "c", points } }, 1, 2, NULL }, false,
 	    "c: no current value (0 to 0)\n⠀\n⡀\n");
 	assert_chart(&empty, false, "b: no data\n");
 }
 
-static void
-svg_has_all_points_and_escapes_labels(void **state)
+TEST(svg_has_all_points_and_escapes_labels)
 {
 	const double points[] = { 0, NAN, 2, 1 };
 	const struct chart chart = { { { "<b>", points } }, 1, 4, NULL };
 
-	UNUSED(state);
 	buf_clear(&out);
 	chart_svg("a & b", "10:00", "13:00", &chart, 1, &out);
 	assert_non_null(strstr(buf_cstr(&out), ">a &#38; b</text>"));
@@ -81,14 +68,7 @@ svg_has_all_points_and_escapes_labels(void **state)
 int
 main(void)
 {
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(dots_rise_with_the_points),
-		cmocka_unit_test(lines_share_a_scale_and_have_colors),
-		cmocka_unit_test(missing_points_are_gaps),
-		cmocka_unit_test(
-		    svg_has_all_points_and_escapes_labels),
-	};
-	int failed = cmocka_run_group_tests(tests, NULL, NULL);
+	int failed = harness_run();
 
 	buf_fini(&out);
 	return failed;

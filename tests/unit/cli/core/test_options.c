@@ -1,12 +1,6 @@
 /* Tests command-line flag parsing. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "cli/core/options.h"
+#include "unit/harness.h"
 
 struct values {
 	bool loud, quick;
@@ -61,6 +55,8 @@ tear_down(void **state)
 	return 0;
 }
 
+TEST_GROUP_FIXTURE(set_up, tear_down);
+
 /* Parses a NULL-terminated argument list. */
 static enum err
 read_words(struct fixture *f, const char *const *words)
@@ -77,8 +73,7 @@ read_words(struct fixture *f, const char *const *words)
 #define READ(f, ...) \
 	read_words(f, (const char *const[]){ __VA_ARGS__, NULL })
 
-static void
-options_and_arguments_come_in_any_order(void **state)
+TEST(options_and_arguments_come_in_any_order)
 {
 	struct fixture *f = *state;
 
@@ -91,8 +86,7 @@ options_and_arguments_come_in_any_order(void **state)
 	assert_true(f->values.loud);
 }
 
-static void
-values_can_be_attached_to_flags(void **state)
+TEST(values_can_be_attached_to_flags)
 {
 	struct fixture *f = *state;
 
@@ -105,8 +99,7 @@ values_can_be_attached_to_flags(void **state)
 	assert_true(f->values.loud && f->values.quick);
 }
 
-static void
-double_dash_ends_flag_parsing(void **state)
+TEST(double_dash_ends_flag_parsing)
 {
 	struct fixture *f = *state;
 
@@ -115,8 +108,7 @@ double_dash_ends_flag_parsing(void **state)
 	assert_false(f->values.quick);
 }
 
-static void
-boolean_flag_accepts_false(void **state)
+TEST(boolean_flag_accepts_false)
 {
 	struct fixture *f = *state;
 
@@ -126,8 +118,7 @@ boolean_flag_accepts_false(void **state)
 	assert_int_equal(READ(f, "--loud=maybe"), ERR_INVAL);
 }
 
-static void
-durations_are_sums_of_units(void **state)
+TEST(durations_are_sums_of_units)
 {
 	struct fixture *f = *state;
 
@@ -141,8 +132,7 @@ durations_are_sums_of_units(void **state)
 	assert_int_equal(READ(f, "--wait", "9999999999h"), ERR_INVAL);
 }
 
-static void
-time_of_day_means_next_occurrence(void **state)
+TEST(time_of_day_means_next_occurrence)
 {
 	struct fixture *f = *state;
 	int64_t day = INT64_C(86400) * NS_PER_S, before = clock_wall_ns(), at;
@@ -161,8 +151,7 @@ time_of_day_means_next_occurrence(void **state)
 	assert_int_equal(READ(f, "--until", "2h"), ERR_INVAL);
 }
 
-static void
-invalid_value_error_names_the_flag(void **state)
+TEST(invalid_value_error_names_the_flag)
 {
 	static const struct {
 		const char *words[3], *text;
@@ -190,8 +179,7 @@ invalid_value_error_names_the_flag(void **state)
 	}
 }
 
-static void
-help_flag_is_always_accepted(void **state)
+TEST(help_flag_is_always_accepted)
 {
 	struct fixture *f = *state;
 
@@ -203,13 +191,11 @@ help_flag_is_always_accepted(void **state)
 	assert_true(f->line.help);
 }
 
-static void
-leading_flags_are_counted_with_values(void **state)
+TEST(leading_flags_are_counted_with_values)
 {
 #define LEADING(...) \
 	options_leading(table, (const char *const[]){ __VA_ARGS__ }, \
 	    sizeof((const char *const[]){ __VA_ARGS__ }) / sizeof(char *))
-	UNUSED(state);
 	assert_int_equal(LEADING("a", "-l"), 0);
 	assert_int_equal(LEADING("-l", "a"), 1);
 	assert_int_equal(LEADING("-n", "x", "--loud", "a"), 3);
@@ -219,22 +205,4 @@ leading_flags_are_counted_with_values(void **state)
 	assert_int_equal(LEADING("--other", "a"), 0);
 	assert_int_equal(LEADING("--", "-l"), 0);
 #undef LEADING
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(options_and_arguments_come_in_any_order),
-		cmocka_unit_test(values_can_be_attached_to_flags),
-		cmocka_unit_test(double_dash_ends_flag_parsing),
-		cmocka_unit_test(boolean_flag_accepts_false),
-		cmocka_unit_test(durations_are_sums_of_units),
-		cmocka_unit_test(time_of_day_means_next_occurrence),
-		cmocka_unit_test(invalid_value_error_names_the_flag),
-		cmocka_unit_test(help_flag_is_always_accepted),
-		cmocka_unit_test(leading_flags_are_counted_with_values),
-	};
-
-	return cmocka_run_group_tests(tests, set_up, tear_down);
 }

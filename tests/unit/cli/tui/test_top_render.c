@@ -1,12 +1,6 @@
 /* Tests the row and status line formatting of `regent cluster top`. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "cli/tui/top_render.h"
+#include "unit/harness.h"
 
 static struct arena *arena;
 static struct buf out;
@@ -36,25 +30,21 @@ assert_row(const char *object, size_t width, enum screen_severity tone,
 	assert_string_equal(buf_cstr(&out), line);
 }
 
-static void
-target_row_shows_observed_desired_and_max(void **state)
+TEST(target_row_shows_observed_desired_and_max)
 {
 	static const char *const web =
 	    "{\"key\":\"eu/shop/deployment/web\","
 	    "\"circuit\":false,\"alert\":\"stuck\",\"desired\":6,\"observed\":4,"
 	    "\"max\":9,\"decided\":[1797916647,4,6],\"reason\":\"p99 is high\"}";
 
-	UNUSED(state);
 	assert_row(web, 80, SCREEN_CRITICAL,
 	    "!eu/shop/deployment/web           4/6/9         "
 	    "+2 05:17  p99 is high");
 	assert_row(web, 30, SCREEN_CRITICAL, "!..deployment/web 4/6/9");
 }
 
-static void
-circuit_row_shows_error_rate_and_override(void **state)
+TEST(circuit_row_shows_error_rate_and_override)
 {
-	UNUSED(state);
 	assert_row("{\"key\":\"eu/shop/circuit/pay\",\"circuit\":true,\"alert\":"
 	      "\"override\",\"state\":\"open\",\"current\":{\"error_rate\":"
 	      "0.12},\"reason\":\"none\",\"override\":{\"user\":\"ann\","
@@ -64,10 +54,8 @@ circuit_row_shows_error_rate_and_override(void **state)
 	    "override until 05:17 by ann:");
 }
 
-static void
-status_line_counts_members_agents_and_alerts(void **state)
+TEST(status_line_counts_members_agents_and_alerts)
 {
-	UNUSED(state);
 	buf_clear(&out);
 	screen_write_status(
 	    json("{\"leader\":2,\"members\":3,\"members_down\":1,"
@@ -81,15 +69,10 @@ status_line_counts_members_agents_and_alerts(void **state)
 int
 main(void)
 {
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(target_row_shows_observed_desired_and_max),
-		cmocka_unit_test(circuit_row_shows_error_rate_and_override),
-		cmocka_unit_test(status_line_counts_members_agents_and_alerts),
-	};
 	int failed;
 
 	arena = arena_new();
-	failed = cmocka_run_group_tests(tests, NULL, NULL);
+	failed = harness_run();
 	buf_fini(&out);
 	arena_free(arena);
 	return failed;

@@ -2,6 +2,8 @@
 #include "unit/controller/fixture.h"
 #include "controller/agents/gc.h"
 
+TEST_FIXTURE(member_open, member_close);
+
 static struct controller_config config;
 
 /* Registers two agents long ago. Only n2 is alive. */
@@ -32,10 +34,8 @@ is_registered(const char *agent)
 	return value_defined(row_of(m.f, STATE_TABLE_AGENT, agent));
 }
 
-static void
-expired_agent_is_deleted(void **state)
+TEST(expired_agent_is_deleted)
 {
-	UNUSED(state);
 	begin(true);
 	/* A new leader first collects reports. */
 	for (int i = 0; i < 6; i++) {
@@ -53,10 +53,8 @@ expired_agent_is_deleted(void **state)
 	end();
 }
 
-static void
-many_live_agents_do_not_hide_an_expired_one(void **state)
+TEST(many_live_agents_do_not_hide_an_expired_one)
 {
-	UNUSED(state);
 	begin(true);
 	for (int i = 0; i < 100; i++) {
 		struct value args = json(m.f,
@@ -76,10 +74,8 @@ many_live_agents_do_not_hide_an_expired_one(void **state)
 	end();
 }
 
-static void
-agent_that_registers_during_deletion_is_kept(void **state)
+TEST(agent_that_registers_during_deletion_is_kept)
 {
-	UNUSED(state);
 	begin(true);
 	for (int i = 0; i < 7; i++) {
 		fire_timer();
@@ -92,10 +88,8 @@ agent_that_registers_during_deletion_is_kept(void **state)
 	end();
 }
 
-static void
-live_agent_of_another_region_does_not_keep_an_id(void **state)
+TEST(live_agent_of_another_region_does_not_keep_an_id)
 {
-	UNUSED(state);
 	begin(true);
 	does(m.f, STATE_REGISTER_AGENT,
 	    json(m.f, "{\"agent\":\"n2\",\"region\":\"us\"}"));
@@ -110,10 +104,8 @@ live_agent_of_another_region_does_not_keep_an_id(void **state)
 	end();
 }
 
-static void
-follower_deletes_nothing(void **state)
+TEST(follower_deletes_nothing)
 {
-	UNUSED(state);
 	begin(false);
 	for (int i = 0; i < 20; i++) {
 		fire_timer();
@@ -123,10 +115,8 @@ follower_deletes_nothing(void **state)
 	end();
 }
 
-static void
-recently_registered_agent_is_kept(void **state)
+TEST(recently_registered_agent_is_kept)
 {
-	UNUSED(state);
 	m.f->now = clock_wall_ns() - 60 * NS_PER_S;
 	begin(true);
 	for (int i = 0; i < 20; i++) {
@@ -137,30 +127,12 @@ recently_registered_agent_is_kept(void **state)
 	end();
 }
 
-static void
-deleted_agent_is_unregistered(void **state)
+TEST(deleted_agent_is_unregistered)
 {
-	UNUSED(state);
 	begin(true);
 	assert_false(agent_is_unregistered(&m.replica, STR("n1")));
 	does(m.f, STATE_DELETE_AGENT, json(m.f, "{\"agent\":\"n1\"}"));
 	assert_true(agent_is_unregistered(&m.replica, STR("n1")));
 	assert_false(agent_is_unregistered(&m.replica, STR("n2")));
 	end();
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		WITH_MEMBER(expired_agent_is_deleted),
-		WITH_MEMBER(many_live_agents_do_not_hide_an_expired_one),
-		WITH_MEMBER(agent_that_registers_during_deletion_is_kept),
-		WITH_MEMBER(live_agent_of_another_region_does_not_keep_an_id),
-		WITH_MEMBER(follower_deletes_nothing),
-		WITH_MEMBER(recently_registered_agent_is_kept),
-		WITH_MEMBER(deleted_agent_is_unregistered),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -81,6 +81,8 @@ close_env(void **state)
 	return 0;
 }
 
+TEST_FIXTURE(open_env, close_env);
+
 /* Sends a report with one bucket and a local breaker whose reason is `reason`.
  * The agent ID changes every 256 reports, to stay under the rate limit. */
 static void
@@ -130,8 +132,7 @@ drain(struct env *w)
 	assert_int_equal(w->server.backlog_bytes, 0);
 }
 
-static void
-queued_reports_keep_their_order(void **state)
+TEST(queued_reports_keep_their_order)
 {
 	struct env *w = *state;
 
@@ -156,8 +157,7 @@ queued_reports_keep_their_order(void **state)
 
 /* The mutex must not be held while waiting for a view, because a worker with a
  * view may be waiting for the mutex. */
-static void
-report_is_queued_without_lock_if_no_view_is_free(void **state)
+TEST(report_is_queued_without_lock_if_no_view_is_free)
 {
 	struct env *w = *state;
 	struct state_view *views[STORE_VIEWS_MAX];
@@ -178,8 +178,7 @@ report_is_queued_without_lock_if_no_view_is_free(void **state)
 	assert_true(str_eq_c(last_reason(w), "one"));
 }
 
-static void
-backlog_drains_without_new_reports(void **state)
+TEST(backlog_drains_without_new_reports)
 {
 	struct env *w = *state;
 
@@ -195,8 +194,7 @@ backlog_drains_without_new_reports(void **state)
 	    "agents", 0), 1);
 }
 
-static void
-reports_beyond_the_backlog_limit_are_dropped(void **state)
+TEST(reports_beyond_the_backlog_limit_are_dropped)
 {
 	struct env *w = *state;
 
@@ -215,25 +213,7 @@ reports_beyond_the_backlog_limit_are_dropped(void **state)
 	assert_true(str_eq_c(last_reason(w), "early"));
 }
 
-static void
-malformed_report_does_not_affect_others(void **state)
-{
-	struct env *w = *state;
-
-	windows_lock(w->server.windows);
-	ingest_handle_report(&w->server, NULL, NULL, STR("nonsense"));
-	send_report(w, "one");
-	ingest_handle_report(&w->server, NULL, NULL, STR(""));
-	windows_unlock(w->server.windows);
-	send_report(w, "two");
-	drain(w);
-	assert_int_equal(reports(w, "refused"), 2);
-	assert_int_equal(reports(w, "accepted"), 2);
-	assert_true(str_eq_c(last_reason(w), "two"));
-}
-
-static void
-region_cannot_fill_the_backlog(void **state)
+TEST(region_cannot_fill_the_backlog)
 {
 	const struct pki_identity eu = { .region = "eu" }, us = { .region = "us" };
 	struct env *w = *state;
@@ -248,20 +228,18 @@ region_cannot_fill_the_backlog(void **state)
 	drain(w);
 }
 
-#define CASE(test) \
-	cmocka_unit_test_setup_teardown(test, open_env, close_env)
-
-int
-main(void)
+TEST(malformed_report_does_not_affect_others)
 {
-	const struct CMUnitTest tests[] = {
-		CASE(queued_reports_keep_their_order),
-		CASE(report_is_queued_without_lock_if_no_view_is_free),
-		CASE(backlog_drains_without_new_reports),
-		CASE(reports_beyond_the_backlog_limit_are_dropped),
-		CASE(region_cannot_fill_the_backlog),
-		CASE(malformed_report_does_not_affect_others),
-	};
+	struct env *w = *state;
 
-	return cmocka_run_group_tests(tests, NULL, NULL);
+	windows_lock(w->server.windows);
+	ingest_handle_report(&w->server, NULL, NULL, STR("nonsense"));
+	send_report(w, "one");
+	ingest_handle_report(&w->server, NULL, NULL, STR(""));
+	windows_unlock(w->server.windows);
+	send_report(w, "two");
+	drain(w);
+	assert_int_equal(reports(w, "refused"), 2);
+	assert_int_equal(reports(w, "accepted"), 2);
+	assert_true(str_eq_c(last_reason(w), "two"));
 }

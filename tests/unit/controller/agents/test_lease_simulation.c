@@ -251,10 +251,8 @@ step(struct sim *sim, uint64_t number)
 			request_lease(sim, i);
 }
 
-static void
-two_agents_never_act_on_one_target(void **state)
+TEST(two_agents_never_act_on_one_target)
 {
-	UNUSED(state);
 	for (uint64_t seed = 1; seed <= SEEDS; seed++) {
 		struct sim *sim = mem_zalloc(sizeof(*sim));
 
@@ -269,14 +267,4 @@ two_agents_never_act_on_one_target(void **state)
 		arena_free(sim->arena);
 		mem_free(sim);
 	}
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(two_agents_never_act_on_one_target),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

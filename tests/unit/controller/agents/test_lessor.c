@@ -100,6 +100,8 @@ teardown(void **state)
 	return 0;
 }
 
+TEST_FIXTURE(setup, teardown);
+
 static struct lessee *
 agent_with(struct env *w, const char *name, const char *row)
 {
@@ -183,38 +185,9 @@ ask_in_group(struct env *w, const char *name, bool was_active)
 	return lessee;
 }
 
-static void
-only_the_active_agent_of_a_group_holds_leases(void **state)
-{
-	struct env *w = *state;
-
-	assert_false(ask_in_group(w, "node-1", true)->active);
-	assert_int_equal(grants(w), 0);
-	assert_true(ask_in_group(w, "k-1", false)->active);
-	assert_false(ask_in_group(w, "k-2", true)->active);
-	assert_int_equal(grants(w), 1);
-	assert_string_equal(w->grants[0].lessee->agent, "k-1");
-	commit(w, &w->grants[0]);
-	advance(w, LESSOR_ID_MS);
-	assert_false(ask_in_group(w, "k-2", false)->active);
-	advance(w, 500);
-	assert_true(ask_in_group(w, "k-2", false)->active);
-	assert_null(lessor_confirm(&w->lessor, ask_in_group(w, "k-1", true),
-	    CLAIM(.key = STR(PAY), .token = w->revision), w->now_ns));
-	assert_int_equal(grants(w), 0);
-	advance(w, OVER_MS - LESSOR_ID_MS);
-	assert_true(ask_in_group(w, "k-2", true)->active);
-	assert_int_equal(grants(w), 1);
-	assert_string_equal(w->grants[0].lessee->agent, "k-2");
-	lead(w, true); /* A new leader keeps the active agent. */
-	assert_false(ask_in_group(w, "k-1", false)->active);
-	assert_true(ask_in_group(w, "k-2", true)->active);
-}
-
 /* Choosing a holder */
 
-static void
-matching_agent_gets_the_lease(void **state)
+TEST(matching_agent_gets_the_lease)
 {
 	struct env *w = *state;
 
@@ -225,8 +198,7 @@ matching_agent_gets_the_lease(void **state)
 	assert_int_equal(w->grants[0].hold_ms, WIRE_LEASE_GIVE_UP_MS + HOOK_MS);
 }
 
-static void
-mismatched_agent_gets_no_lease(void **state)
+TEST(mismatched_agent_gets_no_lease)
 {
 	static const char *const rows[] = {
 		"{\"region\":\"eu\",\"labels\":{\"role\":\"web\"},"
@@ -247,8 +219,7 @@ mismatched_agent_gets_no_lease(void **state)
 	}
 }
 
-static void
-silent_agent_gets_no_lease(void **state)
+TEST(silent_agent_gets_no_lease)
 {
 	struct env *w = *state;
 
@@ -259,8 +230,7 @@ silent_agent_gets_no_lease(void **state)
 	assert_int_equal(grants(w), 0);
 }
 
-static void
-silent_agent_expires(void **state)
+TEST(silent_agent_expires)
 {
 	struct env *w = *state;
 
@@ -273,8 +243,7 @@ silent_agent_expires(void **state)
 	assert_int_equal(w->lessor.lessees.n, 0);
 }
 
-static void
-one_grant_is_in_flight_per_target(void **state)
+TEST(one_grant_is_in_flight_per_target)
 {
 	struct env *w = *state;
 
@@ -286,8 +255,7 @@ one_grant_is_in_flight_per_target(void **state)
 	assert_int_equal(grants(w), 1); /* a failed grant is retried */
 }
 
-static void
-leases_per_agent_are_limited(void **state)
+TEST(leases_per_agent_are_limited)
 {
 	struct env *w = *state;
 	size_t total = 0;
@@ -314,8 +282,7 @@ leases_per_agent_are_limited(void **state)
 	assert_string_equal(w->grants[0].lessee->agent, "b");
 }
 
-static void
-grants_are_spread_and_limited_per_poll(void **state)
+TEST(grants_are_spread_and_limited_per_poll)
 {
 	struct env *w = *state;
 	unsigned of[10] = { 0 };
@@ -333,8 +300,7 @@ grants_are_spread_and_limited_per_poll(void **state)
 		assert_in_range(of[i], 10, 45);
 }
 
-static void
-choice_is_independent_of_request_order(void **state)
+TEST(choice_is_independent_of_request_order)
 {
 	struct env *w = *state;
 	const char *first;
@@ -356,8 +322,7 @@ choice_is_independent_of_request_order(void **state)
 
 /* Safety */
 
-static void
-lease_moves_only_after_it_has_expired(void **state)
+TEST(lease_moves_only_after_it_has_expired)
 {
 	struct env *w = *state;
 	uint64_t token = acquire(w, "a");
@@ -372,8 +337,7 @@ lease_moves_only_after_it_has_expired(void **state)
 	assert_string_equal(w->grants[0].lessee->agent, "b");
 }
 
-static void
-confirmation_needs_holder_and_token(void **state)
+TEST(confirmation_needs_holder_and_token)
 {
 	struct env *w = *state;
 	uint64_t token = acquire(w, "a");
@@ -386,8 +350,7 @@ confirmation_needs_holder_and_token(void **state)
 	    CLAIM(.key = STR("eu/shop/deployment/none"), .token = token), w->now_ns));
 }
 
-static void
-ungranted_lease_is_not_confirmed(void **state)
+TEST(ungranted_lease_is_not_confirmed)
 {
 	struct env *w = *state;
 
@@ -395,8 +358,7 @@ ungranted_lease_is_not_confirmed(void **state)
 	assert_false(confirm(w, "a", 0));
 }
 
-static void
-a_holder_whose_labels_changed_is_not_confirmed(void **state)
+TEST(a_holder_whose_labels_changed_is_not_confirmed)
 {
 	struct env *w = *state;
 	uint64_t token = acquire(w, "a");
@@ -409,8 +371,7 @@ a_holder_whose_labels_changed_is_not_confirmed(void **state)
 }
 
 /* Invariant 1. */
-static void
-holder_is_not_confirmed_after_a_new_grant(void **state)
+TEST(holder_is_not_confirmed_after_a_new_grant)
 {
 	struct env *w = *state;
 	uint64_t token = acquire(w, "a");
@@ -427,8 +388,7 @@ holder_is_not_confirmed_after_a_new_grant(void **state)
 	assert_false(confirm(w, "a", token));
 }
 
-static void
-timed_out_grant_is_learned_from_the_row(void **state)
+TEST(timed_out_grant_is_learned_from_the_row)
 {
 	struct env *w = *state;
 
@@ -444,8 +404,7 @@ timed_out_grant_is_learned_from_the_row(void **state)
 	assert_int_equal(grants(w), 0);
 }
 
-static void
-older_scan_does_not_undo_a_grant(void **state)
+TEST(older_scan_does_not_undo_a_grant)
 {
 	struct env *w = *state;
 	struct row_target before = w->rows[0];
@@ -459,8 +418,7 @@ older_scan_does_not_undo_a_grant(void **state)
 	assert_int_equal(grants(w), 0);
 }
 
-static void
-confirmation_expires(void **state)
+TEST(confirmation_expires)
 {
 	struct env *w = *state;
 
@@ -472,8 +430,7 @@ confirmation_expires(void **state)
 	assert_false(lessor_is_confirmed(find_target(w, PAY), w->now_ns));
 }
 
-static void
-spec_limits_the_actuation_timeout(void **state)
+TEST(spec_limits_the_actuation_timeout)
 {
 	struct env *w = *state;
 
@@ -488,8 +445,7 @@ spec_limits_the_actuation_timeout(void **state)
 /* Leader changes */
 
 /* Invariant 2. */
-static void
-new_leader_waits_a_full_lease_period(void **state)
+TEST(new_leader_waits_a_full_lease_period)
 {
 	struct env *w = *state;
 
@@ -505,8 +461,7 @@ new_leader_waits_a_full_lease_period(void **state)
 	assert_int_equal(grants(w), 1);
 }
 
-static void
-reelection_between_polls_resets_the_lessor(void **state)
+TEST(reelection_between_polls_resets_the_lessor)
 {
 	struct env *w = *state;
 
@@ -520,8 +475,7 @@ reelection_between_polls_resets_the_lessor(void **state)
 	assert_int_equal(grants(w), 1);
 }
 
-static void
-no_grant_before_leadership_and_scan(void **state)
+TEST(no_grant_before_leadership_and_scan)
 {
 	struct env *w = *state;
 
@@ -539,8 +493,7 @@ no_grant_before_leadership_and_scan(void **state)
 }
 
 /* Invariant 3. */
-static void
-paused_leader_waits_two_election_timeouts(void **state)
+TEST(paused_leader_waits_two_election_timeouts)
 {
 	struct env *w = *state;
 
@@ -555,8 +508,7 @@ paused_leader_waits_two_election_timeouts(void **state)
 	assert_true(lessor_is_ready(&w->lessor, w->now_ns));
 }
 
-static void
-results_from_another_term_are_ignored(void **state)
+TEST(results_from_another_term_are_ignored)
 {
 	struct env *w = *state;
 	uint64_t epoch = w->lessor.epoch, number;
@@ -578,6 +530,52 @@ results_from_another_term_are_ignored(void **state)
 	assert_null(lessor_target(&w->lessor, epoch, STR(PAY)));
 }
 
+/* Invariant 4. */
+TEST(duplicate_agent_id_is_rejected)
+{
+	struct env *w = *state;
+
+	assert_int_equal(claim_id(w, "a", 1), LESSOR_ID_GRANTED);
+	advance(w, 100);
+	assert_int_equal(claim_id(w, "a", 2), LESSOR_ID_WAIT);
+	for (int i = 0; i < 20; i++) {
+		advance(w, 900);
+		assert_int_equal(claim_id(w, "a", 1), LESSOR_ID_GRANTED);
+		advance(w, 100);
+		assert_int_equal(claim_id(w, "a", 2), LESSOR_ID_DUPLICATE);
+	}
+}
+
+TEST(restart_is_not_a_duplicate_id)
+{
+	struct env *w = *state;
+
+	assert_int_equal(claim_id(w, "a", 1), LESSOR_ID_GRANTED);
+	advance(w, 200);
+	assert_int_equal(claim_id(w, "a", 2), LESSOR_ID_WAIT);
+	/* A delayed request from the killed process arrives. */
+	assert_int_equal(claim_id(w, "a", 1), LESSOR_ID_GRANTED);
+	for (int i = 0; i < LESSOR_ID_MS / 1000; i++) {
+		advance(w, 1000);
+		/* The successor may itself be restarted. */
+		assert_int_equal(claim_id(w, "a", i < 2 ? 2 : 3), LESSOR_ID_WAIT);
+	}
+	advance(w, 1000);
+	assert_int_equal(claim_id(w, "a", 3), LESSOR_ID_GRANTED);
+}
+
+TEST(id_is_released_after_silence)
+{
+	struct env *w = *state;
+
+	claim_id(w, "a", 1);
+	advance(w, LESSOR_ID_MS);
+	assert_int_equal(claim_id(w, "a", 2), LESSOR_ID_WAIT);
+	advance(w, 1);
+	assert_int_equal(claim_id(w, "a", 2), LESSOR_ID_GRANTED);
+	assert_int_equal(claim_id(w, "a", 1), LESSOR_ID_WAIT);
+}
+
 /* Named actuators */
 
 /* Replaces the row of PAY, as a change of its spec does. Returns the token of its lease. */
@@ -597,8 +595,7 @@ put_actuator(struct env *w, const char *actuator, bool is_new)
 
 #define NAMED(id) "{\"agent\":\"" id "\"}"
 
-static void
-named_agent_is_confirmed_without_a_write(void **state)
+TEST(named_agent_is_confirmed_without_a_write)
 {
 	struct env *w = *state;
 	bool lost = false;
@@ -618,8 +615,7 @@ named_agent_is_confirmed_without_a_write(void **state)
 }
 
 /* Invariant 6. */
-static void
-moved_target_waits_for_a_silent_holder(void **state)
+TEST(moved_target_waits_for_a_silent_holder)
 {
 	struct env *w = *state;
 	uint64_t token;
@@ -640,8 +636,7 @@ moved_target_waits_for_a_silent_holder(void **state)
 	assert_int_equal(grants(w), 1);
 }
 
-static void
-moved_target_does_not_wait_for_a_holder_that_has_stopped(void **state)
+TEST(moved_target_does_not_wait_for_a_holder_that_has_stopped)
 {
 	struct env *w = *state;
 	uint64_t token;
@@ -655,8 +650,7 @@ moved_target_does_not_wait_for_a_holder_that_has_stopped(void **state)
 	assert_true(confirm(w, "b", token));
 }
 
-static void
-recreated_target_waits_for_its_former_holder(void **state)
+TEST(recreated_target_waits_for_its_former_holder)
 {
 	struct env *w = *state;
 
@@ -671,8 +665,7 @@ recreated_target_waits_for_its_former_holder(void **state)
 	assert_true(confirm(w, "b", 0));
 }
 
-static void
-new_leader_waits_only_for_an_unfinished_move(void **state)
+TEST(new_leader_waits_only_for_an_unfinished_move)
 {
 	struct env *w = *state;
 	uint64_t token = put_actuator(w, NAMED("b"), false);
@@ -686,8 +679,7 @@ new_leader_waits_only_for_an_unfinished_move(void **state)
 	assert_true(confirm(w, "b", token));
 }
 
-static void
-looked_up_row_outlasts_an_older_scan(void **state)
+TEST(looked_up_row_outlasts_an_older_scan)
 {
 	struct env *w = *state;
 	struct row_target row;
@@ -704,8 +696,7 @@ looked_up_row_outlasts_an_older_scan(void **state)
 }
 
 /* Invariant 7. */
-static void
-fencing_token_increases_when_revisions_are_lost(void **state)
+TEST(fencing_token_increases_when_revisions_are_lost)
 {
 	struct env *w = *state;
 	uint64_t ahead = UINT64_C(1) << 50, fence;
@@ -730,57 +721,7 @@ fencing_token_increases_when_revisions_are_lost(void **state)
 
 /* Agent IDs */
 
-/* Invariant 4. */
-static void
-duplicate_agent_id_is_rejected(void **state)
-{
-	struct env *w = *state;
-
-	assert_int_equal(claim_id(w, "a", 1), LESSOR_ID_GRANTED);
-	advance(w, 100);
-	assert_int_equal(claim_id(w, "a", 2), LESSOR_ID_WAIT);
-	for (int i = 0; i < 20; i++) {
-		advance(w, 900);
-		assert_int_equal(claim_id(w, "a", 1), LESSOR_ID_GRANTED);
-		advance(w, 100);
-		assert_int_equal(claim_id(w, "a", 2), LESSOR_ID_DUPLICATE);
-	}
-}
-
-static void
-restart_is_not_a_duplicate_id(void **state)
-{
-	struct env *w = *state;
-
-	assert_int_equal(claim_id(w, "a", 1), LESSOR_ID_GRANTED);
-	advance(w, 200);
-	assert_int_equal(claim_id(w, "a", 2), LESSOR_ID_WAIT);
-	/* A delayed request from the killed process arrives. */
-	assert_int_equal(claim_id(w, "a", 1), LESSOR_ID_GRANTED);
-	for (int i = 0; i < LESSOR_ID_MS / 1000; i++) {
-		advance(w, 1000);
-		/* The successor may itself be restarted. */
-		assert_int_equal(claim_id(w, "a", i < 2 ? 2 : 3), LESSOR_ID_WAIT);
-	}
-	advance(w, 1000);
-	assert_int_equal(claim_id(w, "a", 3), LESSOR_ID_GRANTED);
-}
-
-static void
-id_is_released_after_silence(void **state)
-{
-	struct env *w = *state;
-
-	claim_id(w, "a", 1);
-	advance(w, LESSOR_ID_MS);
-	assert_int_equal(claim_id(w, "a", 2), LESSOR_ID_WAIT);
-	advance(w, 1);
-	assert_int_equal(claim_id(w, "a", 2), LESSOR_ID_GRANTED);
-	assert_int_equal(claim_id(w, "a", 1), LESSOR_ID_WAIT);
-}
-
-static void
-goodbye_releases_the_id(void **state)
+TEST(goodbye_releases_the_id)
 {
 	struct env *w = *state;
 
@@ -794,8 +735,34 @@ goodbye_releases_the_id(void **state)
 	assert_int_equal(claim_id(w, "a", 2), LESSOR_ID_GRANTED);
 }
 
-static void
-new_leader_grants_only_undisputed_ids(void **state)
+TEST(only_the_active_agent_of_a_group_holds_leases)
+{
+	struct env *w = *state;
+
+	assert_false(ask_in_group(w, "node-1", true)->active);
+	assert_int_equal(grants(w), 0);
+	assert_true(ask_in_group(w, "k-1", false)->active);
+	assert_false(ask_in_group(w, "k-2", true)->active);
+	assert_int_equal(grants(w), 1);
+	assert_string_equal(w->grants[0].lessee->agent, "k-1");
+	commit(w, &w->grants[0]);
+	advance(w, LESSOR_ID_MS);
+	assert_false(ask_in_group(w, "k-2", false)->active);
+	advance(w, 500);
+	assert_true(ask_in_group(w, "k-2", false)->active);
+	assert_null(lessor_confirm(&w->lessor, ask_in_group(w, "k-1", true),
+	    CLAIM(.key = STR(PAY), .token = w->revision), w->now_ns));
+	assert_int_equal(grants(w), 0);
+	advance(w, OVER_MS - LESSOR_ID_MS);
+	assert_true(ask_in_group(w, "k-2", true)->active);
+	assert_int_equal(grants(w), 1);
+	assert_string_equal(w->grants[0].lessee->agent, "k-2");
+	lead(w, true); /* A new leader keeps the active agent. */
+	assert_false(ask_in_group(w, "k-1", false)->active);
+	assert_true(ask_in_group(w, "k-2", true)->active);
+}
+
+TEST(new_leader_grants_only_undisputed_ids)
 {
 	struct env *w = *state;
 	struct lessee *fresh;
@@ -815,8 +782,7 @@ new_leader_grants_only_undisputed_ids(void **state)
 	assert_int_equal(claim_id(w, "c", 1), LESSOR_ID_GRANTED);
 }
 
-static void
-number_of_agents_is_limited(void **state)
+TEST(number_of_agents_is_limited)
 {
 	struct env *w = *state;
 	char name[16];
@@ -838,8 +804,7 @@ should_record(struct env *w, uint64_t revision, bool lost, bool *ret_lost)
 	return lessor_should_record(find_target(w, PAY), revision, ret_lost);
 }
 
-static void
-actuation_is_recorded_once(void **state)
+TEST(actuation_is_recorded_once)
 {
 	struct env *w = *state;
 	bool lost;
@@ -854,8 +819,7 @@ actuation_is_recorded_once(void **state)
 	assert_true(should_record(w, 5, false, &lost));
 }
 
-static void
-lost_actuation_is_recorded_once(void **state)
+TEST(lost_actuation_is_recorded_once)
 {
 	struct env *w = *state;
 	bool lost;
@@ -872,8 +836,7 @@ lost_actuation_is_recorded_once(void **state)
 	assert_false(lost);
 }
 
-static void
-outgoing_holder_records_nothing(void **state)
+TEST(outgoing_holder_records_nothing)
 {
 	struct env *w = *state;
 	bool lost;
@@ -883,8 +846,7 @@ outgoing_holder_records_nothing(void **state)
 	assert_false(should_record(w, 9, false, &lost));
 }
 
-static void
-stored_actuation_is_not_recorded_again(void **state)
+TEST(stored_actuation_is_not_recorded_again)
 {
 	struct env *w = *state;
 	bool lost;
@@ -898,8 +860,7 @@ stored_actuation_is_not_recorded_again(void **state)
 
 /* Scans */
 
-static void
-scans_follow_changes_with_a_rate_limit(void **state)
+TEST(scans_follow_changes_with_a_rate_limit)
 {
 	struct env *w = *state;
 	const struct lessor *lessor = &w->lessor;
@@ -917,8 +878,7 @@ scans_follow_changes_with_a_rate_limit(void **state)
 	assert_true(lessor_scan_due(lessor, w->now_ns, w->revision + 1, 1));
 }
 
-static void
-leadership_change_triggers_a_scan(void **state)
+TEST(leadership_change_triggers_a_scan)
 {
 	struct env *w = *state;
 
@@ -928,8 +888,7 @@ leadership_change_triggers_a_scan(void **state)
 	assert_true(lessor_scan_due(&w->lessor, w->now_ns, w->revision, 1));
 }
 
-static void
-deleted_target_is_removed_after_its_grant(void **state)
+TEST(deleted_target_is_removed_after_its_grant)
 {
 	struct env *w = *state;
 
@@ -943,58 +902,4 @@ deleted_target_is_removed_after_its_grant(void **state)
 	scan(w);
 	assert_null(find_target(w, PAY));
 	assert_int_equal(w->gone, 1);
-}
-
-#define WITH_ENV(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		WITH_ENV(matching_agent_gets_the_lease),
-		WITH_ENV(mismatched_agent_gets_no_lease),
-		WITH_ENV(silent_agent_gets_no_lease),
-		WITH_ENV(silent_agent_expires),
-		WITH_ENV(one_grant_is_in_flight_per_target),
-		WITH_ENV(leases_per_agent_are_limited),
-		WITH_ENV(grants_are_spread_and_limited_per_poll),
-		WITH_ENV(choice_is_independent_of_request_order),
-		WITH_ENV(lease_moves_only_after_it_has_expired),
-		WITH_ENV(confirmation_needs_holder_and_token),
-		WITH_ENV(ungranted_lease_is_not_confirmed),
-		WITH_ENV(a_holder_whose_labels_changed_is_not_confirmed),
-		WITH_ENV(holder_is_not_confirmed_after_a_new_grant),
-		WITH_ENV(timed_out_grant_is_learned_from_the_row),
-		WITH_ENV(older_scan_does_not_undo_a_grant),
-		WITH_ENV(confirmation_expires),
-		WITH_ENV(spec_limits_the_actuation_timeout),
-		WITH_ENV(new_leader_waits_a_full_lease_period),
-		WITH_ENV(reelection_between_polls_resets_the_lessor),
-		WITH_ENV(no_grant_before_leadership_and_scan),
-		WITH_ENV(paused_leader_waits_two_election_timeouts),
-		WITH_ENV(results_from_another_term_are_ignored),
-		WITH_ENV(duplicate_agent_id_is_rejected),
-		WITH_ENV(restart_is_not_a_duplicate_id),
-		WITH_ENV(id_is_released_after_silence),
-		WITH_ENV(named_agent_is_confirmed_without_a_write),
-		WITH_ENV(moved_target_waits_for_a_silent_holder),
-		WITH_ENV(moved_target_does_not_wait_for_a_holder_that_has_stopped),
-		WITH_ENV(recreated_target_waits_for_its_former_holder),
-		WITH_ENV(new_leader_waits_only_for_an_unfinished_move),
-		WITH_ENV(looked_up_row_outlasts_an_older_scan),
-		WITH_ENV(fencing_token_increases_when_revisions_are_lost),
-		WITH_ENV(goodbye_releases_the_id),
-		WITH_ENV(only_the_active_agent_of_a_group_holds_leases),
-		WITH_ENV(new_leader_grants_only_undisputed_ids),
-		WITH_ENV(number_of_agents_is_limited),
-		WITH_ENV(actuation_is_recorded_once),
-		WITH_ENV(lost_actuation_is_recorded_once),
-		WITH_ENV(outgoing_holder_records_nothing),
-		WITH_ENV(stored_actuation_is_not_recorded_again),
-		WITH_ENV(scans_follow_changes_with_a_rate_limit),
-		WITH_ENV(leadership_change_triggers_a_scan),
-		WITH_ENV(deleted_target_is_removed_after_its_grant),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

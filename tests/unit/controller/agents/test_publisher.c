@@ -82,6 +82,8 @@ end(void **state)
 	return 0;
 }
 
+TEST_FIXTURE(begin, end);
+
 /* Applies an entry that changes `n` rows of a region, and the summaries of all but one. */
 static void
 applied(const char *region, uint64_t timeline, uint64_t previous,
@@ -104,10 +106,8 @@ applied(const char *region, uint64_t timeline, uint64_t previous,
 	publisher_on_applied(&w.server, &results);
 }
 
-static void
-first_change_is_immediate_and_later_ones_batch(void **state)
+TEST(first_change_is_immediate_and_later_ones_batch)
 {
-	UNUSED(state);
 	applied("eu", 1, 4, 5, 1);
 	assert_int_equal(w.n_published, 1);
 	applied("eu", 1, 5, 7, 2);
@@ -125,10 +125,8 @@ first_change_is_immediate_and_later_ones_batch(void **state)
 	assert_int_equal(value_cmp(w.last.changes.items[2], value_int(9)), 0);
 }
 
-static void
-discontinuous_change_starts_a_new_batch(void **state)
+TEST(discontinuous_change_starts_a_new_batch)
 {
-	UNUSED(state);
 	applied("eu", 1, 4, 5, 1);
 	applied("eu", 1, 5, 6, 1);
 	applied("eu", 2, 6, 7, 1); /* another timeline */
@@ -142,19 +140,15 @@ discontinuous_change_starts_a_new_batch(void **state)
 	assert_int_equal(w.n_published, 5); /* also flushes the pending batch */
 }
 
-static void
-shared_change_goes_to_every_feed(void **state)
+TEST(shared_change_goes_to_every_feed)
 {
-	UNUSED(state);
 	applied("*", 1, 4, 5, 1);
 	assert_int_equal(w.n_published, 2);
 	assert_true(str_eq_c(w.last.region, "*"));
 }
 
-static void
-omitted_changes_wait_for_a_heartbeat_or_another_change(void **state)
+TEST(omitted_changes_wait_for_a_heartbeat_or_another_change)
 {
-	UNUSED(state);
 	w.summary = true;
 	applied("eu", 1, 4, 5, 1);
 	applied("eu", 1, 5, 6, 1);
@@ -170,31 +164,10 @@ omitted_changes_wait_for_a_heartbeat_or_another_change(void **state)
 	assert_true(w.last.previous == 7 && w.last.revision == 8 && w.last.changes.len == 0);
 }
 
-static void
-nothing_is_published_without_subscribers(void **state)
+TEST(nothing_is_published_without_subscribers)
 {
-	UNUSED(state);
 	w.subscribed = false;
 	applied("eu", 1, 4, 5, 1);
 	assert_int_equal(w.n_published, 0);
 	assert_null(w.server.batches);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup_teardown(
-		    first_change_is_immediate_and_later_ones_batch, begin, end),
-		cmocka_unit_test_setup_teardown(
-		    discontinuous_change_starts_a_new_batch, begin, end),
-		cmocka_unit_test_setup_teardown(
-		    shared_change_goes_to_every_feed, begin, end),
-		cmocka_unit_test_setup_teardown(
-		    omitted_changes_wait_for_a_heartbeat_or_another_change, begin, end),
-		cmocka_unit_test_setup_teardown(
-		    nothing_is_published_without_subscribers, begin, end),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -41,6 +41,8 @@ teardown(void **state)
 	return 0;
 }
 
+TEST_FIXTURE(setup, teardown);
+
 static bool
 has_duplicate_id(struct env *w)
 {
@@ -54,8 +56,7 @@ has_duplicate_id(struct env *w)
 
 /* Liveness */
 
-static void
-silent_agent_expires(void **state)
+TEST(silent_agent_expires)
 {
 	struct env *w = *state;
 
@@ -66,8 +67,7 @@ silent_agent_expires(void **state)
 	assert_int_equal(w->registry->liveness.n, 0);
 }
 
-static void
-delayed_status_is_not_a_clock_skew(void **state)
+TEST(delayed_status_is_not_a_clock_skew)
 {
 	struct env *w = *state;
 	struct agent_liveness *agent = liveness_touch(w->registry, STR("a"), S(1));
@@ -82,8 +82,7 @@ delayed_status_is_not_a_clock_skew(void **state)
 	assert_int_equal(clock_skew_get(w->registry, STR("a")), -60);
 }
 
-static void
-large_or_deep_status_is_not_passed_on(void **state)
+TEST(large_or_deep_status_is_not_passed_on)
 {
 	struct env *w = *state;
 	struct agent_liveness *agent = liveness_touch(w->registry, STR("a"), S(1));
@@ -102,8 +101,7 @@ large_or_deep_status_is_not_passed_on(void **state)
 }
 
 /* A burst is admitted; after that the sustained rate applies. */
-static void
-reports_are_rate_limited(void **state)
+TEST(reports_are_rate_limited)
 {
 	struct env *w = *state;
 	int n = 0, more = 0;
@@ -119,8 +117,7 @@ reports_are_rate_limited(void **state)
 	assert_true(liveness_admit_report(w->registry, STR("b"), 1, 0, S(101)));
 }
 
-static void
-full_registry_evicts_for_a_new_agent(void **state)
+TEST(full_registry_evicts_for_a_new_agent)
 {
 	struct env *w = *state;
 	char name[16];
@@ -135,8 +132,7 @@ full_registry_evicts_for_a_new_agent(void **state)
 	}
 }
 
-static void
-alternating_epochs_mark_a_duplicate_id(void **state)
+TEST(alternating_epochs_mark_a_duplicate_id)
 {
 	struct env *w = *state;
 	int64_t now = S(100);
@@ -159,8 +155,7 @@ alternating_epochs_mark_a_duplicate_id(void **state)
 }
 
 /* After a restart, one delayed report of the previous process can still arrive. */
-static void
-restart_is_not_a_duplicate_id(void **state)
+TEST(restart_is_not_a_duplicate_id)
 {
 	struct env *w = *state;
 	int64_t now = S(100);
@@ -176,8 +171,7 @@ restart_is_not_a_duplicate_id(void **state)
 	}
 }
 
-static void
-slow_alternation_is_not_a_duplicate_id(void **state)
+TEST(slow_alternation_is_not_a_duplicate_id)
 {
 	struct env *w = *state;
 	int64_t now = S(100);
@@ -188,8 +182,7 @@ slow_alternation_is_not_a_duplicate_id(void **state)
 	assert_false(has_duplicate_id(w));
 }
 
-static void
-expired_duplicate_removes_its_metric(void **state)
+TEST(expired_duplicate_removes_its_metric)
 {
 	struct env *w = *state;
 
@@ -222,8 +215,7 @@ actuation_field(struct env *w, const char *field)
 	    field, STR("(none)"));
 }
 
-static void
-actuation_result_names_its_agent(void **state)
+TEST(actuation_result_names_its_agent)
 {
 	struct env *w = *state;
 
@@ -240,8 +232,7 @@ actuation_result_names_its_agent(void **state)
 	    0);
 }
 
-static void
-result_with_an_invalid_token_is_ignored(void **state)
+TEST(result_with_an_invalid_token_is_ignored)
 {
 	struct env *w = *state;
 
@@ -258,8 +249,7 @@ result_with_an_invalid_token_is_ignored(void **state)
 	assert_int_equal(w->registry->actuations.n, 1);
 }
 
-static void
-actuation_results_expire(void **state)
+TEST(actuation_results_expire)
 {
 	struct env *w = *state;
 
@@ -273,8 +263,7 @@ actuation_results_expire(void **state)
 	    0);
 }
 
-static void
-malformed_result_is_ignored(void **state)
+TEST(malformed_result_is_ignored)
 {
 	struct env *w = *state;
 	char *long_text = arena_zalloc(w->arena, (20 << 10) + 1);
@@ -305,8 +294,7 @@ n_breakers(struct env *w, const char *key)
 	return local_breakers_get(w->registry, w->arena, str_from_c(key)).len;
 }
 
-static void
-new_breaker_list_replaces_the_old(void **state)
+TEST(new_breaker_list_replaces_the_old)
 {
 	struct env *w = *state;
 
@@ -322,8 +310,7 @@ new_breaker_list_replaces_the_old(void **state)
 	assert_int_equal(n_breakers(w, "k"), 0);
 }
 
-static void
-breaker_lists_expire(void **state)
+TEST(breaker_lists_expire)
 {
 	struct env *w = *state;
 
@@ -332,30 +319,4 @@ breaker_lists_expire(void **state)
 	assert_int_equal(n_breakers(w, "k"), 1);
 	local_breakers_expire(w->registry, S(131));
 	assert_int_equal(n_breakers(w, "k"), 0);
-}
-
-#define WITH_ENV(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		WITH_ENV(silent_agent_expires),
-		WITH_ENV(delayed_status_is_not_a_clock_skew),
-		WITH_ENV(large_or_deep_status_is_not_passed_on),
-		WITH_ENV(reports_are_rate_limited),
-		WITH_ENV(full_registry_evicts_for_a_new_agent),
-		WITH_ENV(alternating_epochs_mark_a_duplicate_id),
-		WITH_ENV(restart_is_not_a_duplicate_id),
-		WITH_ENV(slow_alternation_is_not_a_duplicate_id),
-		WITH_ENV(expired_duplicate_removes_its_metric),
-		WITH_ENV(actuation_result_names_its_agent),
-		WITH_ENV(result_with_an_invalid_token_is_ignored),
-		WITH_ENV(actuation_results_expire),
-		WITH_ENV(malformed_result_is_ignored),
-		WITH_ENV(new_breaker_list_replaces_the_old),
-		WITH_ENV(breaker_lists_expire),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

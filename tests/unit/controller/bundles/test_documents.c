@@ -4,6 +4,8 @@
 #include "controller/bundles/validate.h"
 #include "controller/bundles/internal.h"
 
+TEST_FIXTURE(member_open_with_commands, member_close);
+
 static void
 put_in(const char *region, const char *text)
 {
@@ -66,10 +68,8 @@ push_bundle_with_test(const char *region)
 	buf_fini(&archive);
 }
 
-static void
-yaml_and_json_give_the_same_document(void **state)
+TEST(yaml_and_json_give_the_same_document)
 {
-	UNUSED(state);
 	put("most: 5\nzones: [a, b]\n");
 	expect_outcome(OK, NULL);
 	assert_true(value_eq(get_document("eu"),
@@ -81,8 +81,7 @@ yaml_and_json_give_the_same_document(void **state)
 }
 
 /* A broken server's response must not replace the last good document. */
-static void
-invalid_text_keeps_the_previous_document(void **state)
+TEST(invalid_text_keeps_the_previous_document)
 {
 	static const struct {
 		const char *text, *expected;
@@ -95,7 +94,6 @@ invalid_text_keeps_the_previous_document(void **state)
 		{ "a: [1\nb: 2", "web.yaml" },
 	};
 
-	UNUSED(state);
 	put("most: 5");
 	expect_outcome(OK, NULL);
 	for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
@@ -109,10 +107,8 @@ invalid_text_keeps_the_previous_document(void **state)
 	assert_true(value_eq(get_document("eu"), json(m.f, "{\"most\":5}")));
 }
 
-static void
-explicit_null_and_quoted_string_are_accepted(void **state)
+TEST(explicit_null_and_quoted_string_are_accepted)
 {
-	UNUSED(state);
 	put("null");
 	expect_outcome(OK, NULL);
 	put("\"one text\"");
@@ -120,13 +116,11 @@ explicit_null_and_quoted_string_are_accepted(void **state)
 	assert_true(value_eq(get_document("eu"), value_string_c("one text")));
 }
 
-static void
-a_document_that_is_too_deep_or_too_large_is_refused(void **state)
+TEST(a_document_that_is_too_deep_or_too_large_is_refused)
 {
 	struct buf deep = { 0 };
 	char *large = arena_zalloc(m.f->arena, STATE_DATA_MAX + 4);
 
-	UNUSED(state);
 	for (int i = 0; i <= STATE_DATA_DEPTH_MAX; i++)
 		buf_add_c(&deep, "[");
 	for (int i = 0; i <= STATE_DATA_DEPTH_MAX; i++)
@@ -141,10 +135,8 @@ a_document_that_is_too_deep_or_too_large_is_refused(void **state)
 	assert_int_equal(m.n_log, 0);
 }
 
-static void
-invalid_path_or_region_is_rejected_early(void **state)
+TEST(invalid_path_or_region_is_rejected_early)
 {
-	UNUSED(state);
 	send_command(
 	    "{\"cmd\":\"data put\",\"args\":{\"region\":\"a/b\",\"path\":\"x\"}}",
 	    STR("1"));
@@ -159,10 +151,8 @@ invalid_path_or_region_is_rejected_early(void **state)
 
 /* Validation against bundles */
 
-static void
-a_document_that_fails_the_bundles_tests_is_refused(void **state)
+TEST(a_document_that_fails_the_bundles_tests_is_refused)
 {
-	UNUSED(state);
 	push_bundle_with_test("eu");
 	put("most: 5");
 	expect_outcome(OK, NULL);
@@ -171,28 +161,22 @@ a_document_that_fails_the_bundles_tests_is_refused(void **state)
 	assert_true(value_eq(get_document("eu"), json(m.f, "{\"most\":5}")));
 }
 
-static void
-bundle_of_another_region_is_not_consulted(void **state)
+TEST(bundle_of_another_region_is_not_consulted)
 {
-	UNUSED(state);
 	push_bundle_with_test("us");
 	put("most: five");
 	expect_outcome(OK, NULL);
 }
 
-static void
-global_document_is_validated_in_every_region(void **state)
+TEST(global_document_is_validated_in_every_region)
 {
-	UNUSED(state);
 	push_bundle_with_test("us");
 	put_in("*", "most: five");
 	expect_outcome(ERR_REFUSED, "active in region us");
 }
 
-static void
-regional_document_shadows_the_global_one(void **state)
+TEST(regional_document_shadows_the_global_one)
 {
-	UNUSED(state);
 	push_bundle_with_test("us");
 	put_in("us", "most: 5");
 	expect_outcome(OK, NULL);
@@ -217,15 +201,13 @@ document_done(enum err code, const char *text, struct value result,
 	ended_with = code;
 }
 
-static void
-unchanged_document_is_not_committed(void **state)
+TEST(unchanged_document_is_not_committed)
 {
 	struct document document = { .region = STR("eu"), .path = STR("a"),
 		.principal = STR("regentd@1"), .text = STR("{\"x\": 1}"),
 		.note = VALUE_UNDEF, .from = "a" };
 	char hex[SHA256_HEX_SIZE];
 
-	UNUSED(state);
 	ended = 0;
 	sha256_hex("{\"x\":1}", 7, hex); /* the canonical form */
 	document.sha256 = hex;
@@ -246,14 +228,12 @@ unchanged_document_is_not_committed(void **state)
 	assert_int_equal(m.n_log, 2);
 }
 
-static void
-lost_leadership_calls_back_once(void **state)
+TEST(lost_leadership_calls_back_once)
 {
 	const struct document document = { .region = STR("eu"),
 		.path = STR("a"), .principal = STR("regentd@1"),
 		.text = STR("1"), .note = VALUE_UNDEF, .from = "a" };
 
-	UNUSED(state);
 	for (unsigned lost_at = 0; lost_at < 3; lost_at++) {
 		ended = 0;
 		m.is_leader = lost_at != 0;
@@ -268,29 +248,4 @@ lost_leadership_calls_back_once(void **state)
 		assert_int_equal(ended, 1);
 		assert_int_equal(ended_with, ERR_NOTLEADER);
 	}
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		WITH_COMMANDS(yaml_and_json_give_the_same_document),
-		WITH_COMMANDS(invalid_text_keeps_the_previous_document),
-		WITH_COMMANDS(explicit_null_and_quoted_string_are_accepted),
-		WITH_COMMANDS(
-		    a_document_that_is_too_deep_or_too_large_is_refused),
-		WITH_COMMANDS(
-		    invalid_path_or_region_is_rejected_early),
-		WITH_COMMANDS(
-		    a_document_that_fails_the_bundles_tests_is_refused),
-		WITH_COMMANDS(bundle_of_another_region_is_not_consulted),
-		WITH_COMMANDS(
-		    global_document_is_validated_in_every_region),
-		WITH_COMMANDS(
-		    regional_document_shadows_the_global_one),
-		WITH_COMMANDS(unchanged_document_is_not_committed),
-		WITH_COMMANDS(lost_leadership_calls_back_once),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -39,6 +39,8 @@ end(void **state)
 	return member_close(state);
 }
 
+TEST_FIXTURE(begin, end);
+
 /* Adds a document source. */
 static void
 add_source(const char *path, const char *host, int every_s)
@@ -90,10 +92,8 @@ error(const char *path)
 	return wire_str_or(wire_get(row(path), "error"), "text", STR(""));
 }
 
-static void
-downloads_are_aligned_to_the_interval(void **state)
+TEST(downloads_are_aligned_to_the_interval)
 {
-	UNUSED(state);
 	add_source("prices", "shop", 60);
 	advance(1);
 	respond_to("shop", 200, "{\"a\":1}");
@@ -112,12 +112,24 @@ downloads_are_aligned_to_the_interval(void **state)
 	assert_non_null(call_to("shop"));
 }
 
-static void
-failure_keeps_the_previous_document(void **state)
+TEST(busy_region_does_not_delay_another)
+{
+	for (int i = 0; i < 20; i++)
+		add_source(arena_printf(m.f->arena, "a%02d", i), "hangs", 5);
+	advance(1);
+	respond_to("hangs", 200, "{}");
+	does(m.f, STATE_SET_DATA_SOURCE, json(m.f, "{\"region\":\"us\",\"path\":\"b\","
+	    "\"url\":\"http://shop/\",\"every_ns\":5000000000}"));
+	fire_timer();
+	respond_to("shop", 200, "{}");
+	assert_int_equal(m.n_jobs, 2);
+	commit_all();
+}
+
+TEST(failure_keeps_the_previous_document)
 {
 	size_t n_log;
 
-	UNUSED(state);
 	add_source("prices", "shop", 60);
 	advance(1);
 	respond_to("shop", 200, "{\"a\":1}");
@@ -153,10 +165,8 @@ failure_keeps_the_previous_document(void **state)
 }
 
 /* The source is replaced or deleted during a download. */
-static void
-download_of_a_removed_source_is_discarded(void **state)
+TEST(download_of_a_removed_source_is_discarded)
 {
-	UNUSED(state);
 	add_source("prices", "old", 60);
 	advance(1);
 	add_source("prices", "new", 60);
@@ -181,10 +191,8 @@ download_of_a_removed_source_is_discarded(void **state)
 	assert_int_equal(calls_open(), 0);
 }
 
-static void
-only_the_leader_polls_and_records_status(void **state)
+TEST(only_the_leader_polls_and_records_status)
 {
-	UNUSED(state);
 	add_source("prices", "shop", 60);
 	m.is_leader = false;
 	advance(1);
@@ -202,10 +210,8 @@ only_the_leader_polls_and_records_status(void **state)
 }
 
 /* Validation is slow, so only one document is submitted at a time. */
-static void
-downloads_are_submitted_one_at_a_time(void **state)
+TEST(downloads_are_submitted_one_at_a_time)
 {
-	UNUSED(state);
 	add_source("a", "one", 60);
 	add_source("b", "two", 60);
 	add_source("c", "three", 60);
@@ -235,12 +241,10 @@ downloads_are_submitted_one_at_a_time(void **state)
 
 /* Hanging servers occupy all download slots. A waiting source must get the next
  * free one. */
-static void
-hanging_servers_do_not_starve_others(void **state)
+TEST(hanging_servers_do_not_starve_others)
 {
 	enum { HANGING = 20, AT_ONCE = 16 };
 
-	UNUSED(state);
 	for (int i = 0; i < HANGING; i++)
 		add_source(arena_printf(m.f->arena, "a%02d", i), "hangs", 5);
 	add_source("last", "shop", 5);
@@ -259,10 +263,8 @@ hanging_servers_do_not_starve_others(void **state)
 	assert_true(document_equals("last", "{\"a\":1}"));
 }
 
-static void
-polling_survives_a_backward_clock_step(void **state)
+TEST(polling_survives_a_backward_clock_step)
 {
-	UNUSED(state);
 	add_source("prices", "shop", 60);
 	wall_ns += 24 * 3600 * NS_PER_S;
 	advance(1);
@@ -275,10 +277,8 @@ polling_survives_a_backward_clock_step(void **state)
 	assert_true(document_equals("prices", "{\"a\":2}"));
 }
 
-static void
-failure_to_send_is_recorded(void **state)
+TEST(failure_to_send_is_recorded)
 {
-	UNUSED(state);
 	add_source("prices", "shop", 60);
 	calls.busy = true;
 	advance(1);
@@ -317,14 +317,12 @@ expect_headers(const char *host, const char *header)
 	assert_string_equal(call->headers, header);
 }
 
-static void
-only_a_changed_bundle_is_pushed(void **state)
+TEST(only_a_changed_bundle_is_pushed)
 {
 	struct str first = bundle_with_padding("3", 0),
 		   second = bundle_with_padding("4", 0);
 	struct value version;
 
-	UNUSED(state);
 	add_bundle_source("shop");
 	advance(1);
 	expect_headers("shop", "");
@@ -349,13 +347,11 @@ only_a_changed_bundle_is_pushed(void **state)
 }
 
 /* This also holds for a new leader that has not seen the bundle. */
-static void
-a_rollback_holds_until_there_is_a_new_bundle(void **state)
+TEST(a_rollback_holds_until_there_is_a_new_bundle)
 {
 	struct str first = bundle_with_padding("3", 0),
 		   second = bundle_with_padding("4", 0);
 
-	UNUSED(state);
 	add_bundle_source("shop");
 	advance(1);
 	respond_with_etag("shop", 200, first, "");
@@ -378,14 +374,12 @@ a_rollback_holds_until_there_is_a_new_bundle(void **state)
 	assert_int_equal(active(), 3);
 }
 
-static void
-rejected_bundle_is_cached(void **state)
+TEST(rejected_bundle_is_cached)
 {
 	struct str good = bundle_with_padding("3", 0),
 		   bad = bundle_with_padding("nothing", 0);
 	size_t n_log;
 
-	UNUSED(state);
 	add_bundle_source("shop");
 	advance(1);
 	respond_with_etag("shop", 200, good, "\"1\"");
@@ -424,12 +418,10 @@ rejected_bundle_is_cached(void **state)
 	assert_int_equal(active(), 1);
 }
 
-static void
-failing_source_backs_off(void **state)
+TEST(failing_source_backs_off)
 {
 	int waited;
 
-	UNUSED(state);
 	add_bundle_source("shop");
 	advance(1);
 	for (int i = 0; i < 6; i++) {
@@ -449,8 +441,7 @@ failing_source_backs_off(void **state)
 	assert_non_null(call_to("shop"));
 }
 
-static void
-token_is_sent_only_to_its_url_prefix(void **state)
+TEST(token_is_sent_only_to_its_url_prefix)
 {
 	static const char *const traversals[] = { "http://shop/a/../b",
 		"http://shop/a/%2e%2e/b", "http://shop/a/%2E./b" };
@@ -458,7 +449,6 @@ token_is_sent_only_to_its_url_prefix(void **state)
 	const char *rows[] = { row }, *token;
 	struct diag diag = { 0 };
 
-	UNUSED(state);
 	snprintf(path, sizeof(path), "%s/token", m.f->dir);
 	snprintf(row, sizeof(row), "http://shop/ %s", path);
 	config.pull_tokens = (struct config_list){ rows, 1 };
@@ -479,45 +469,4 @@ token_is_sent_only_to_its_url_prefix(void **state)
 	advance(1);
 	expect_headers("shop.example", "");
 	config.pull_tokens.n = 0;
-}
-
-#define CASE(test) cmocka_unit_test_setup_teardown(test, begin, end)
-
-static void
-busy_region_does_not_delay_another(void **state)
-{
-	UNUSED(state);
-	for (int i = 0; i < 20; i++)
-		add_source(arena_printf(m.f->arena, "a%02d", i), "hangs", 5);
-	advance(1);
-	respond_to("hangs", 200, "{}");
-	does(m.f, STATE_SET_DATA_SOURCE, json(m.f, "{\"region\":\"us\",\"path\":\"b\","
-	    "\"url\":\"http://shop/\",\"every_ns\":5000000000}"));
-	fire_timer();
-	respond_to("shop", 200, "{}");
-	assert_int_equal(m.n_jobs, 2);
-	commit_all();
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		CASE(downloads_are_aligned_to_the_interval),
-		CASE(busy_region_does_not_delay_another),
-		CASE(failure_keeps_the_previous_document),
-		CASE(download_of_a_removed_source_is_discarded),
-		CASE(only_the_leader_polls_and_records_status),
-		CASE(downloads_are_submitted_one_at_a_time),
-		CASE(hanging_servers_do_not_starve_others),
-		CASE(polling_survives_a_backward_clock_step),
-		CASE(failure_to_send_is_recorded),
-		CASE(only_a_changed_bundle_is_pushed),
-		CASE(a_rollback_holds_until_there_is_a_new_bundle),
-		CASE(rejected_bundle_is_cached),
-		CASE(failing_source_backs_off),
-		CASE(token_is_sent_only_to_its_url_prefix),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

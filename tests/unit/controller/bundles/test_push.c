@@ -1,6 +1,8 @@
 /* Tests bundle push: validation, dry run, chunked upload and leader changes. */
 #include "unit/controller/bundle_helpers.h"
 
+TEST_FIXTURE(member_open_with_commands, member_close);
+
 #define PUSH "{\"cmd\":\"bundle push\",\"args\":{\"region\":\"eu\",\"note\":\"n\"}," \
 	"\"client\":\"c\",\"seq\":3}"
 
@@ -15,120 +17,6 @@ push_replicas(const char *replicas, const char *more)
 	run_jobs();
 	log_apply_all();
 	expect_outcome(OK, NULL);
-}
-
-static void
-pushed_bundle_becomes_active(void **state)
-{
-	UNUSED(state);
-	send_command(PUSH, bundle_with_padding("3", 0));
-	assert_int_equal(m.n_log, 0); /* validation comes first */
-	run_jobs();
-	assert_int_equal(m.n_log, 1);
-	log_apply();
-	assert_int_equal(active(), 0); /* the chunks alone activate nothing */
-	log_apply();
-	expect_outcome(OK, NULL);
-	assert_true(active() != 0);
-	assert_int_equal(m.response.revision, status_of(m.f).revision);
-}
-
-static void
-push_without_activation_keeps_the_active_version(void **state)
-{
-	uint64_t before;
-
-	UNUSED(state);
-	send_command(PUSH, bundle_with_padding("3", 0));
-	run_jobs();
-	log_apply_all();
-	before = active();
-	send_command("{\"cmd\":\"bundle push\",\"args\":{\"region\":\"eu\","
-	    "\"activate\":false}}", bundle_with_padding("4", 0));
-	run_jobs();
-	log_apply_all();
-	expect_outcome(OK, NULL);
-	assert_int_equal(active(), before);
-}
-
-static void
-large_bundle_is_uploaded_in_chunks(void **state)
-{
-	struct str archive;
-	size_t chunks;
-
-	UNUSED(state);
-	archive = bundle_with_padding("3", 5 * STATE_CHUNK_SIZE);
-	chunks = (archive.len + STATE_CHUNK_SIZE - 1) / STATE_CHUNK_SIZE;
-	assert_true(chunks >= 3);
-	send_command(PUSH, archive);
-	run_jobs();
-	for (size_t i = 0; i < chunks; i++) {
-		assert_int_equal(m.n_log, i + 1); /* one chunk in flight */
-		log_apply();
-	}
-	log_apply();
-	expect_outcome(OK, NULL);
-	assert_int_equal(m.n_log, chunks + 1);
-	assert_true(active() != 0);
-}
-
-/* Deep nesting makes the indented JSON large. */
-static void
-files_are_shown_unless_they_are_too_long(void **state)
-{
-	struct buf deep = { 0 };
-
-	UNUSED(state);
-	for (unsigned i = 0; i < 900; i++)
-		buf_add_byte(&deep, '[');
-	for (unsigned i = 0; i < 10000; i++)
-		buf_add_c(&deep, "0,");
-	buf_add_byte(&deep, '0');
-	for (unsigned i = 0; i < 900; i++)
-		buf_add_byte(&deep, ']');
-	send_command(PUSH, bundle_with_padding("3", 0));
-	run_jobs();
-	log_apply_all();
-	send_command("{\"cmd\":\"bundle push\",\"args\":{\"region\":\"eu\"}}",
-	    bundle_with("3", json(m.f, "{\"deep\":%s}", buf_cstr(&deep))));
-	buf_fini(&deep);
-	run_jobs();
-	log_apply_all();
-	expect_outcome(OK, NULL);
-	send_command(
-	    "{\"cmd\":\"dashboard files\",\"args\":{\"region\":\"eu\",\"version\":1}}",
-	    STR(""));
-	run_jobs();
-	expect_outcome(OK, NULL);
-	send_command(
-	    "{\"cmd\":\"dashboard files\",\"args\":{\"region\":\"eu\",\"version\":2}}",
-	    STR(""));
-	run_jobs();
-	expect_outcome(ERR_LIMIT, "too large to display");
-}
-
-/* The region name may be a typo. */
-static void
-unknown_region_is_rejected(void **state)
-{
-	UNUSED(state);
-	put_target(m.f, "us/shop/deployment/web", 1, 9);
-	send_command(PUSH, bundle_with_padding("3", 0));
-	expect_outcome(ERR_REFUSED, "did you mean us? Use --create-region");
-	assert_int_equal(m.n_jobs, 0);
-	push_replicas("3", ",\"create_region\":true");
-	assert_int_equal(m.response.text.len, 0);
-	push_replicas("4", "");
-	expect_outcome(OK, "region eu has no target, circuit or agent yet");
-	put_target(m.f, "eu/shop/deployment/web", 1, 9);
-	send_command("{\"cmd\":\"bundle push\",\"args\":{\"region\":\"eu\"}}",
-	    bundle_with_padding("4", 0));
-	run_jobs();
-	log_apply();
-	log_apply();
-	expect_outcome(OK, NULL);
-	assert_int_equal(m.response.text.len, 0);
 }
 
 /* Dry run */
@@ -156,12 +44,10 @@ expect_difference(const char *now, const char *then)
 	    "\"candidate\":\"%s\"}", now, then)));
 }
 
-static void
-approved_differences_are_reported(void **state)
+TEST(approved_differences_are_reported)
 {
 	uint64_t before;
 
-	UNUSED(state);
 	put_target(m.f, "eu/shop/deployment/web", 1, 9);
 	push_replicas("4", "");
 	assert_false(value_defined(value_get(m.response.result,
@@ -177,10 +63,8 @@ approved_differences_are_reported(void **state)
 	assert_int_equal(active(), before + 3);
 }
 
-static void
-newly_undefined_result_is_reported(void **state)
+TEST(newly_undefined_result_is_reported)
 {
-	UNUSED(state);
 	put_target(m.f, "eu/shop/deployment/web", 1, 9);
 	push_replicas("input.metrics.load", "");
 	push_replicas("2 * input.metrics.load", "");
@@ -191,12 +75,10 @@ newly_undefined_result_is_reported(void **state)
 	expect_difference("3", "the policy returned no result");
 }
 
-static void
-careful_push_stops_at_a_difference(void **state)
+TEST(careful_push_stops_at_a_difference)
 {
 	uint64_t before;
 
-	UNUSED(state);
 	put_target(m.f, "eu/shop/deployment/web", 1, 9);
 	push_replicas("3", ",\"stop_on_difference\":true");
 	before = active();
@@ -233,12 +115,10 @@ dry_run_field(const char *name)
 	    value_string_c(name));
 }
 
-static void
-differences_are_ranked_and_truncated(void **state)
+TEST(differences_are_ranked_and_truncated)
 {
 	struct value first;
 
-	UNUSED(state);
 	for (int i = 0; i < 25; i++)
 		put_target(m.f, arena_printf(m.f->arena,
 		    "eu/shop/deployment/t%d", i), 1, 9);
@@ -272,8 +152,7 @@ push_circuit_rule(const char *rule)
 	expect_outcome(OK, NULL);
 }
 
-static void
-dry_run_treats_circuits_as_closed(void **state)
+TEST(dry_run_treats_circuits_as_closed)
 {
 	static const struct {
 		const char *rule, *now, *then;
@@ -286,7 +165,6 @@ dry_run_treats_circuits_as_closed(void **state)
 		{ "open := false # again", NULL, NULL },
 	};
 
-	UNUSED(state);
 	put_circuit(m.f, "eu/shop/circuit/pay");
 	for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
 		push_circuit_rule(rows[i].rule);
@@ -301,13 +179,11 @@ dry_run_treats_circuits_as_closed(void **state)
 }
 
 /* A region with its own bundle is not affected by a push to "*". */
-static void
-global_bundle_is_compared_only_where_it_applies(void **state)
+TEST(global_bundle_is_compared_only_where_it_applies)
 {
 	static const char push[] = "{\"cmd\":\"bundle push\",\"args\":{"
 	    "\"region\":\"*\"}}";
 
-	UNUSED(state);
 	put_target(m.f, "eu/shop/deployment/web", 1, 9);
 	put_target(m.f, "us/shop/deployment/web", 1, 9);
 	push_replicas("3", "");
@@ -324,13 +200,115 @@ global_bundle_is_compared_only_where_it_applies(void **state)
 	    "\"candidate\":\"9\"}")));
 }
 
+TEST(pushed_bundle_becomes_active)
+{
+	send_command(PUSH, bundle_with_padding("3", 0));
+	assert_int_equal(m.n_log, 0); /* validation comes first */
+	run_jobs();
+	assert_int_equal(m.n_log, 1);
+	log_apply();
+	assert_int_equal(active(), 0); /* the chunks alone activate nothing */
+	log_apply();
+	expect_outcome(OK, NULL);
+	assert_true(active() != 0);
+	assert_int_equal(m.response.revision, status_of(m.f).revision);
+}
+
+TEST(push_without_activation_keeps_the_active_version)
+{
+	uint64_t before;
+
+	send_command(PUSH, bundle_with_padding("3", 0));
+	run_jobs();
+	log_apply_all();
+	before = active();
+	send_command("{\"cmd\":\"bundle push\",\"args\":{\"region\":\"eu\","
+	    "\"activate\":false}}", bundle_with_padding("4", 0));
+	run_jobs();
+	log_apply_all();
+	expect_outcome(OK, NULL);
+	assert_int_equal(active(), before);
+}
+
+TEST(large_bundle_is_uploaded_in_chunks)
+{
+	struct str archive;
+	size_t chunks;
+
+	archive = bundle_with_padding("3", 5 * STATE_CHUNK_SIZE);
+	chunks = (archive.len + STATE_CHUNK_SIZE - 1) / STATE_CHUNK_SIZE;
+	assert_true(chunks >= 3);
+	send_command(PUSH, archive);
+	run_jobs();
+	for (size_t i = 0; i < chunks; i++) {
+		assert_int_equal(m.n_log, i + 1); /* one chunk in flight */
+		log_apply();
+	}
+	log_apply();
+	expect_outcome(OK, NULL);
+	assert_int_equal(m.n_log, chunks + 1);
+	assert_true(active() != 0);
+}
+
+/* Deep nesting makes the indented JSON large. */
+TEST(files_are_shown_unless_they_are_too_long)
+{
+	struct buf deep = { 0 };
+
+	for (unsigned i = 0; i < 900; i++)
+		buf_add_byte(&deep, '[');
+	for (unsigned i = 0; i < 10000; i++)
+		buf_add_c(&deep, "0,");
+	buf_add_byte(&deep, '0');
+	for (unsigned i = 0; i < 900; i++)
+		buf_add_byte(&deep, ']');
+	send_command(PUSH, bundle_with_padding("3", 0));
+	run_jobs();
+	log_apply_all();
+	send_command("{\"cmd\":\"bundle push\",\"args\":{\"region\":\"eu\"}}",
+	    bundle_with("3", json(m.f, "{\"deep\":%s}", buf_cstr(&deep))));
+	buf_fini(&deep);
+	run_jobs();
+	log_apply_all();
+	expect_outcome(OK, NULL);
+	send_command(
+	    "{\"cmd\":\"dashboard files\",\"args\":{\"region\":\"eu\",\"version\":1}}",
+	    STR(""));
+	run_jobs();
+	expect_outcome(OK, NULL);
+	send_command(
+	    "{\"cmd\":\"dashboard files\",\"args\":{\"region\":\"eu\",\"version\":2}}",
+	    STR(""));
+	run_jobs();
+	expect_outcome(ERR_LIMIT, "too large to display");
+}
+
+/* The region name may be a typo. */
+TEST(unknown_region_is_rejected)
+{
+	put_target(m.f, "us/shop/deployment/web", 1, 9);
+	send_command(PUSH, bundle_with_padding("3", 0));
+	expect_outcome(ERR_REFUSED, "did you mean us? Use --create-region");
+	assert_int_equal(m.n_jobs, 0);
+	push_replicas("3", ",\"create_region\":true");
+	assert_int_equal(m.response.text.len, 0);
+	push_replicas("4", "");
+	expect_outcome(OK, "region eu has no target, circuit or agent yet");
+	put_target(m.f, "eu/shop/deployment/web", 1, 9);
+	send_command("{\"cmd\":\"bundle push\",\"args\":{\"region\":\"eu\"}}",
+	    bundle_with_padding("4", 0));
+	run_jobs();
+	log_apply();
+	log_apply();
+	expect_outcome(OK, NULL);
+	assert_int_equal(m.response.text.len, 0);
+}
+
 /* Notes and rejections */
 
 /* Without a policy, circuits would stay closed however many calls fail. */
-static void
-objects_without_a_policy_produce_a_note(void **state)
+TEST(objects_without_a_policy_produce_a_note)
 {
-	UNUSED(state);
 	put_circuit(m.f, "eu/shop/circuit/pay");
 	send_command(PUSH, bundle_with_padding("3", 0));
 	run_jobs();
@@ -339,10 +317,8 @@ objects_without_a_policy_produce_a_note(void **state)
 	    "data.circuit_breaker");
 }
 
-static void
-rejected_bundle_is_not_proposed(void **state)
+TEST(rejected_bundle_is_not_proposed)
 {
-	UNUSED(state);
 	send_command(PUSH, bundle_with_padding("nothing", 0));
 	run_jobs();
 	expect_outcome(ERR_REFUSED, "does not compile");
@@ -353,13 +329,11 @@ rejected_bundle_is_not_proposed(void **state)
 	assert_int_equal(m.n_log, 0);
 }
 
-static void
-a_push_without_a_region_or_a_bundle_is_refused_at_once(void **state)
+TEST(a_push_without_a_region_or_a_bundle_is_refused_at_once)
 {
 	struct str too_much = str_from(arena_zalloc(m.f->arena,
 	    STATE_BUNDLE_MAX + 1), STATE_BUNDLE_MAX + 1);
 
-	UNUSED(state);
 	send_command("{\"cmd\":\"bundle push\",\"args\":{}}", STR("x"));
 	expect_outcome(ERR_INVAL, "region");
 	send_command("{\"cmd\":\"bundle push\",\"args\":{\"region\":\"a/b\"}}",
@@ -372,10 +346,8 @@ a_push_without_a_region_or_a_bundle_is_refused_at_once(void **state)
 	assert_int_equal(m.n_jobs, 0);
 }
 
-static void
-full_job_queue_returns_busy(void **state)
+TEST(full_job_queue_returns_busy)
 {
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(m.jobs); i++)
 		send_command(PUSH, bundle_with_padding("3", 0));
 	assert_int_equal(m.response.n, 0);
@@ -387,10 +359,8 @@ full_job_queue_returns_busy(void **state)
 
 /* Leader changes */
 
-static void
-leader_loss_during_upload_restarts_the_push(void **state)
+TEST(leader_loss_during_upload_restarts_the_push)
 {
-	UNUSED(state);
 	send_command(PUSH, bundle_with_padding("3", 3 * STATE_CHUNK_SIZE));
 	run_jobs();
 	log_apply();
@@ -403,12 +373,10 @@ leader_loss_during_upload_restarts_the_push(void **state)
 	assert_true(active() != 0);
 }
 
-static void
-retry_after_timeout_creates_one_version(void **state)
+TEST(retry_after_timeout_creates_one_version)
 {
 	uint64_t version;
 
-	UNUSED(state);
 	send_command(PUSH, bundle_with_padding("3", 0));
 	run_jobs();
 	log_apply();
@@ -423,10 +391,8 @@ retry_after_timeout_creates_one_version(void **state)
 	assert_int_equal(wire_u64_or(m.response.result, "version", 0), version);
 }
 
-static void
-deposed_leader_forwards_the_push(void **state)
+TEST(deposed_leader_forwards_the_push)
 {
-	UNUSED(state);
 	send_command(PUSH, bundle_with_padding("3", 0));
 	m.is_leader = false;
 	m.leader = 2;
@@ -439,10 +405,8 @@ deposed_leader_forwards_the_push(void **state)
 	expect_outcome(ERR_REFUSED, NULL);
 }
 
-static void
-staged_push_waits_while_the_watch_suspects_harm(void **state)
+TEST(staged_push_waits_while_the_watch_suspects_harm)
 {
-	UNUSED(state);
 	put_target(m.f, "eu/shop/deployment/web", 1, 40);
 	push_replicas("4", "");
 	push_replicas("3", ",\"rules\":{\"replay\":0,\"shadow\":0,\"canary\":0}");
@@ -455,38 +419,4 @@ staged_push_waits_while_the_watch_suspects_harm(void **state)
 	run_jobs();
 	expect_outcome(ERR_REFUSED, "error_rate of web");
 	push_replicas("4", ",\"rules\":{},\"approve\":\"the fix\"");
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		WITH_COMMANDS(approved_differences_are_reported),
-		WITH_COMMANDS(
-		    newly_undefined_result_is_reported),
-		WITH_COMMANDS(
-		    careful_push_stops_at_a_difference),
-		WITH_COMMANDS(
-		    differences_are_ranked_and_truncated),
-		WITH_COMMANDS(dry_run_treats_circuits_as_closed),
-		WITH_COMMANDS(
-		    global_bundle_is_compared_only_where_it_applies),
-		WITH_COMMANDS(pushed_bundle_becomes_active),
-		WITH_COMMANDS(push_without_activation_keeps_the_active_version),
-		WITH_COMMANDS(large_bundle_is_uploaded_in_chunks),
-		WITH_COMMANDS(files_are_shown_unless_they_are_too_long),
-		WITH_COMMANDS(
-		    unknown_region_is_rejected),
-		WITH_COMMANDS(objects_without_a_policy_produce_a_note),
-		WITH_COMMANDS(rejected_bundle_is_not_proposed),
-		WITH_COMMANDS(
-		    a_push_without_a_region_or_a_bundle_is_refused_at_once),
-		WITH_COMMANDS(full_job_queue_returns_busy),
-		WITH_COMMANDS(leader_loss_during_upload_restarts_the_push),
-		WITH_COMMANDS(retry_after_timeout_creates_one_version),
-		WITH_COMMANDS(deposed_leader_forwards_the_push),
-		WITH_COMMANDS(staged_push_waits_while_the_watch_suspects_harm),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -42,6 +42,8 @@ teardown(void **state)
 	return 0;
 }
 
+TEST_FIXTURE(setup, teardown);
+
 static void
 file_put(struct env *w, const char *file, const char *text)
 {
@@ -75,8 +77,7 @@ expect_error(struct env *w, const char *text)
 		    buf_cstr(&w->validation.error), text);
 }
 
-static void
-scaling_policy_is_accepted(void **state)
+TEST(scaling_policy_is_accepted)
 {
 	struct env *w = *state;
 
@@ -85,8 +86,7 @@ scaling_policy_is_accepted(void **state)
 	assert_int_equal(w->validation.error.len, 0);
 }
 
-static void
-circuit_policy_is_accepted(void **state)
+TEST(circuit_policy_is_accepted)
 {
 	struct env *w = *state;
 
@@ -95,8 +95,7 @@ circuit_policy_is_accepted(void **state)
 }
 
 /* A test may simulate half an hour of a service. */
-static void
-tests_may_use_the_simulator(void **state)
+TEST(tests_may_use_the_simulator)
 {
 	struct env *w = *state;
 
@@ -109,8 +108,7 @@ tests_may_use_the_simulator(void **state)
 	assert_int_equal(validate(w), OK);
 }
 
-static void
-network_builtin_is_rejected(void **state)
+TEST(network_builtin_is_rejected)
 {
 	struct env *w = *state;
 
@@ -122,8 +120,7 @@ network_builtin_is_rejected(void **state)
 	expect_error(w, ": http.send");
 }
 
-static void
-bundle_without_entry_point_is_rejected(void **state)
+TEST(bundle_without_entry_point_is_rejected)
 {
 	struct env *w = *state;
 
@@ -132,8 +129,7 @@ bundle_without_entry_point_is_rejected(void **state)
 	expect_error(w, "neither data.scaling nor data.circuit_breaker");
 }
 
-static void
-a_package_without_a_rule_that_decides_is_refused(void **state)
+TEST(a_package_without_a_rule_that_decides_is_refused)
 {
 	struct env *w = *state;
 
@@ -146,8 +142,7 @@ a_package_without_a_rule_that_decides_is_refused(void **state)
 	    "desired_replicas, proposals, ratio");
 }
 
-static void
-a_rule_that_can_have_no_usable_type_is_refused(void **state)
+TEST(a_rule_that_can_have_no_usable_type_is_refused)
 {
 	static const char *const rules[][2] = {
 		{ "desired_replicas := \"three\"", "a number" },
@@ -171,8 +166,7 @@ a_rule_that_can_have_no_usable_type_is_refused(void **state)
 	}
 }
 
-static void
-a_rule_that_may_have_a_usable_type_passes(void **state)
+TEST(a_rule_that_may_have_a_usable_type_passes)
 {
 	static const char *const rules[] = {
 		"desired_replicas := input.x",
@@ -195,8 +189,7 @@ a_rule_that_may_have_a_usable_type_passes(void **state)
 	}
 }
 
-static void
-compile_error_has_its_location(void **state)
+TEST(compile_error_has_its_location)
 {
 	struct env *w = *state;
 
@@ -206,8 +199,7 @@ compile_error_has_its_location(void **state)
 	expect_error(w, "scaling.rego:3");
 }
 
-static void
-a_package_outside_of_the_roots_is_refused(void **state)
+TEST(a_package_outside_of_the_roots_is_refused)
 {
 	struct env *w = *state;
 
@@ -218,8 +210,7 @@ a_package_outside_of_the_roots_is_refused(void **state)
 	expect_error(w, "other.rego:3: package data.other is outside");
 }
 
-static void
-missing_entry_point_is_rejected(void **state)
+TEST(missing_entry_point_is_rejected)
 {
 	struct env *w = *state;
 
@@ -230,8 +221,7 @@ missing_entry_point_is_rejected(void **state)
 	expect_error(w, "data.scalng");
 }
 
-static void
-any_rule_that_decides_makes_an_entry_point(void **state)
+TEST(any_rule_that_decides_makes_an_entry_point)
 {
 	static const struct {
 		const char *entry, *rule;
@@ -254,8 +244,7 @@ any_rule_that_decides_makes_an_entry_point(void **state)
 	}
 }
 
-static void
-bundle_data_under_external_is_rejected(void **state)
+TEST(bundle_data_under_external_is_rejected)
 {
 	struct env *w = *state;
 
@@ -265,8 +254,7 @@ bundle_data_under_external_is_rejected(void **state)
 	expect_error(w, "`regent data put`");
 }
 
-static void
-package_under_external_is_rejected(void **state)
+TEST(package_under_external_is_rejected)
 {
 	struct env *w = *state;
 
@@ -276,8 +264,7 @@ package_under_external_is_rejected(void **state)
 	expect_error(w, "mine.rego:3: data.external is reserved");
 }
 
-static void
-package_with_a_similar_name_is_accepted(void **state)
+TEST(package_with_a_similar_name_is_accepted)
 {
 	struct env *w = *state;
 
@@ -288,8 +275,7 @@ package_with_a_similar_name_is_accepted(void **state)
 
 /* The bundle's tests */
 
-static void
-every_test_that_fails_is_named(void **state)
+TEST(every_test_that_fails_is_named)
 {
 	struct env *w = *state;
 
@@ -305,8 +291,7 @@ every_test_that_fails_is_named(void **state)
 	assert_null(strstr(buf_cstr(&w->validation.error), "test_three"));
 }
 
-static void
-policy_cannot_depend_on_test_files(void **state)
+TEST(policy_cannot_depend_on_test_files)
 {
 	struct env *w = *state;
 
@@ -318,8 +303,7 @@ policy_cannot_depend_on_test_files(void **state)
 	expect_error(w, "the bundle does not compile: ");
 }
 
-static void
-test_compile_error_is_reported_separately(void **state)
+TEST(test_compile_error_is_reported_separately)
 {
 	struct env *w = *state;
 
@@ -330,8 +314,7 @@ test_compile_error_is_reported_separately(void **state)
 	expect_error(w, "the bundle's tests do not compile: ");
 }
 
-static void
-tests_have_a_time_limit(void **state)
+TEST(tests_have_a_time_limit)
 {
 	struct env *w = *state;
 
@@ -343,8 +326,7 @@ tests_have_a_time_limit(void **state)
 	expect_error(w, "longer than 20 s");
 }
 
-static void
-builtins_that_need_the_system_work_in_the_sandbox(void **state)
+TEST(builtins_that_need_the_system_work_in_the_sandbox)
 {
 	struct env *w = *state;
 
@@ -360,8 +342,7 @@ builtins_that_need_the_system_work_in_the_sandbox(void **state)
 	"test_long if count([1 | all := numbers.range(1, 10000); " \
 	"some x in all; some y in all; x * y == -1]) == 7\n"
 
-static void
-test_has_a_fuel_limit(void **state)
+TEST(test_has_a_fuel_limit)
 {
 	struct env *w = *state;
 
@@ -372,8 +353,7 @@ test_has_a_fuel_limit(void **state)
 	    "failed with an error: evaluation stopped: more than 20000000 steps");
 }
 
-static void
-validation_has_a_wall_clock_limit(void **state)
+TEST(validation_has_a_wall_clock_limit)
 {
 	struct env *w = *state;
 
@@ -390,8 +370,7 @@ validation_has_a_wall_clock_limit(void **state)
 #define TEST_OF_IT "package scaling_test\n\n" \
 	"test_it if data.scaling.desired_replicas == 2\n"
 
-static void
-tests_see_external_documents(void **state)
+TEST(tests_see_external_documents)
 {
 	struct env *w = *state;
 
@@ -401,8 +380,7 @@ tests_see_external_documents(void **state)
 	assert_int_equal(validate(w), OK);
 }
 
-static void
-a_document_that_fails_the_tests_is_refused(void **state)
+TEST(a_document_that_fails_the_tests_is_refused)
 {
 	struct env *w = *state;
 
@@ -413,8 +391,7 @@ a_document_that_fails_the_tests_is_refused(void **state)
 	expect_error(w, "fails its own tests");
 }
 
-static void
-documents_may_lie_outside_of_the_roots(void **state)
+TEST(documents_may_lie_outside_of_the_roots)
 {
 	struct env *w = *state;
 
@@ -424,8 +401,7 @@ documents_may_lie_outside_of_the_roots(void **state)
 	assert_int_equal(validate(w), OK);
 }
 
-static void
-invalid_settings_are_rejected(void **state)
+TEST(invalid_settings_are_rejected)
 {
 	struct env *w = *state;
 
@@ -434,41 +410,4 @@ invalid_settings_are_rejected(void **state)
 	file_put(w, "scaling.rego", SCALING);
 	assert_int_equal(validate(w), ERR_REFUSED);
 	expect_error(w, "no_such_setting");
-}
-
-#define WITH_ENV(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		WITH_ENV(scaling_policy_is_accepted),
-		WITH_ENV(circuit_policy_is_accepted),
-		WITH_ENV(tests_may_use_the_simulator),
-		WITH_ENV(network_builtin_is_rejected),
-		WITH_ENV(bundle_without_entry_point_is_rejected),
-		WITH_ENV(a_package_without_a_rule_that_decides_is_refused),
-		WITH_ENV(a_rule_that_can_have_no_usable_type_is_refused),
-		WITH_ENV(a_rule_that_may_have_a_usable_type_passes),
-		WITH_ENV(compile_error_has_its_location),
-		WITH_ENV(a_package_outside_of_the_roots_is_refused),
-		WITH_ENV(missing_entry_point_is_rejected),
-		WITH_ENV(any_rule_that_decides_makes_an_entry_point),
-		WITH_ENV(bundle_data_under_external_is_rejected),
-		WITH_ENV(package_under_external_is_rejected),
-		WITH_ENV(package_with_a_similar_name_is_accepted),
-		WITH_ENV(every_test_that_fails_is_named),
-		WITH_ENV(policy_cannot_depend_on_test_files),
-		WITH_ENV(test_compile_error_is_reported_separately),
-		WITH_ENV(tests_have_a_time_limit),
-		WITH_ENV(builtins_that_need_the_system_work_in_the_sandbox),
-		WITH_ENV(test_has_a_fuel_limit),
-		WITH_ENV(validation_has_a_wall_clock_limit),
-		WITH_ENV(tests_see_external_documents),
-		WITH_ENV(a_document_that_fails_the_tests_is_refused),
-		WITH_ENV(documents_may_lie_outside_of_the_roots),
-		WITH_ENV(invalid_settings_are_rejected),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

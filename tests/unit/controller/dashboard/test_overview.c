@@ -85,6 +85,8 @@ close_all(void **state)
 	return member_close(state);
 }
 
+TEST_FIXTURE(open_all, close_all);
+
 /* Clears the response cache and runs a command. */
 static struct value
 run_command(const char *cmd, const char *args)
@@ -133,12 +135,10 @@ expect_text(struct value v, const char *path, const char *part)
 
 /* Overview */
 
-static void
-healthy_cluster_has_no_alerts(void **state)
+TEST(healthy_cluster_has_no_alerts)
 {
 	struct value now = run_command("dashboard overview", "{}");
 
-	UNUSED(state);
 	expect_outcome(OK, NULL);
 	expect_json(now, "alerts", "[]");
 	expect_json(now, "leader", "1");
@@ -149,12 +149,10 @@ healthy_cluster_has_no_alerts(void **state)
 	    "\"targets\":1}]");
 }
 
-static void
-alerts_are_ordered_by_severity(void **state)
+TEST(alerts_are_ordered_by_severity)
 {
 	struct value now;
 
-	UNUSED(state);
 	tick_target(WEB, 4, "", true);
 	tick_target(FAR, 1, "freshness", false);
 	tick_circuit(PAY, ROW_OPEN);
@@ -175,24 +173,20 @@ alerts_are_ordered_by_severity(void **state)
 	expect_json(now, "healthy_since", "");
 }
 
-static void
-policy_error_appears_in_the_alert(void **state)
+TEST(policy_error_appears_in_the_alert)
 {
 	struct value now;
 
-	UNUSED(state);
 	tick_target(WEB, 4, "?", false);
 	now = run_command("dashboard overview", "{}");
 	expect_json(now, "alerts/0/status", "\"no result\"");
 	expect_json(now, "alerts/0/cause", "\"division by zero\"");
 }
 
-static void
-unmet_budget_is_a_warning_while_it_lasts(void **state)
+TEST(unmet_budget_is_a_warning_while_it_lasts)
 {
 	struct value now;
 
-	UNUSED(state);
 	status_cache_update_target(m.seen, STR(WEB), tick_s,
 	    &(struct pipeline_result){ .desired = 9, .budget_unmet = true },
 	    &(struct pipeline_observed){ .known = false });
@@ -205,12 +199,10 @@ unmet_budget_is_a_warning_while_it_lasts(void **state)
 	expect_json(run_command("dashboard overview", "{}"), "alerts", "[]");
 }
 
-static void
-unknown_size_has_no_desired_count(void **state)
+TEST(unknown_size_has_no_desired_count)
 {
 	struct value v;
 
-	UNUSED(state);
 	status_cache_update_target(m.seen, STR(WEB), tick_s,
 	    &(struct pipeline_result){ .before = 4, .desired = 4,
 		.size = ROW_SIZE_UNKNOWN },
@@ -222,12 +214,10 @@ unknown_size_has_no_desired_count(void **state)
 	expect_json(v.items[v.len - 1], "2", "null");
 }
 
-static void
-anomaly_is_a_warning(void **state)
+TEST(anomaly_is_a_warning)
 {
 	struct value now;
 
-	UNUSED(state);
 	status_cache_update_target(m.seen, STR(WEB), tick_s,
 	    &(struct pipeline_result){ .desired = 40,
 		.anomaly = "about 4 to 6 at this hour of the last 7 days" },
@@ -242,12 +232,10 @@ anomaly_is_a_warning(void **state)
 	expect_text(now, "health", "degraded");
 }
 
-static void
-overrides_are_listed_as_intentional(void **state)
+TEST(overrides_are_listed_as_intentional)
 {
 	struct value now;
 
-	UNUSED(state);
 	does(m.f, STATE_OVERRIDE_TARGET, json(m.f, "{\"key\":\"" WEB "\","
 	    "\"replicas\":7,\"for_ns\":60000000000,\"note\":\"a sale\"}"));
 	does(m.f, STATE_OVERRIDE_TARGET, json(m.f, "{\"key\":\"" FAR "\"}"));
@@ -267,12 +255,10 @@ overrides_are_listed_as_intentional(void **state)
 	expect_json(now, "groups/0/alerts", "2");
 }
 
-static void
-operator_changes_are_annotated(void **state)
+TEST(operator_changes_are_annotated)
 {
 	struct value now;
 
-	UNUSED(state);
 	does(m.f, STATE_OVERRIDE_TARGET, json(m.f, "{\"key\":\"" WEB "\","
 	    "\"replicas\":7,\"note\":\"a sale\"}"));
 	does(m.f, STATE_GRANT_ROLE, json(m.f, "{\"principal\":\"ann\",\"region\":\"eu\","
@@ -290,12 +276,10 @@ operator_changes_are_annotated(void **state)
 }
 
 /* Alerts beyond the limit are only counted. */
-static void
-excess_alerts_are_counted(void **state)
+TEST(excess_alerts_are_counted)
 {
 	struct value now;
 
-	UNUSED(state);
 	for (int i = 0; i < DASHBOARD_ALERTS_MAX + 20; i++)
 		tick_target(arena_printf(m.f->arena, "eu/n/deployment/d%d", i),
 		    3, "", true);
@@ -304,12 +288,10 @@ excess_alerts_are_counted(void **state)
 	expect_json(now, "problems_omitted", "20");
 }
 
-static void
-missing_leader_is_an_alert(void **state)
+TEST(missing_leader_is_an_alert)
 {
 	struct value now;
 
-	UNUSED(state);
 	m.is_leader = false;
 	m.leader = 0;
 	status_cache_clear(m.seen);
@@ -321,12 +303,10 @@ missing_leader_is_an_alert(void **state)
 
 /* RBAC */
 
-static void
-viewer_sees_only_its_regions(void **state)
+TEST(viewer_sees_only_its_regions)
 {
 	struct value v;
 
-	UNUSED(state);
 	tick_target(WEB, 4, "", true);
 	tick_target(FAR, 4, "", true);
 	does(m.f, STATE_OVERRIDE_TARGET, json(m.f, "{\"key\":\"" WEB "\"}"));
@@ -351,12 +331,10 @@ viewer_sees_only_its_regions(void **state)
 }
 
 /* A cached response is shared only between callers who see the same regions. */
-static void
-cache_is_keyed_by_visible_regions(void **state)
+TEST(cache_is_keyed_by_visible_regions)
 {
 	static const char now[] = "{\"cmd\":\"dashboard overview\"}";
 
-	UNUSED(state);
 	expect_json(run_command("dashboard overview", "{}"), "alerts", "[]");
 	tick_target(WEB, 4, "", true);
 	send_command(now, STR(""));
@@ -375,12 +353,10 @@ cache_is_keyed_by_visible_regions(void **state)
 
 /* Objects and time series */
 
-static void
-object_list_includes_recent_steps(void **state)
+TEST(object_list_includes_recent_steps)
 {
 	struct value v;
 
-	UNUSED(state);
 	tick_target(WEB, 6, "rates", false);
 	v = run_command("dashboard objects", "{\"group\":\"eu/shop\"}");
 	assert_int_equal(at(v, "objects").len, 2);
@@ -401,14 +377,12 @@ object_list_includes_recent_steps(void **state)
 	    tick_s);
 }
 
-static void
-object_list_includes_current_metrics_of_targets(void **state)
+TEST(object_list_includes_current_metrics_of_targets)
 {
 	int64_t now_s = clock_wall_ns() / NS_PER_S;
 	const struct pipeline_result result = { .desired = 4, .input = json(m.f,
 	    "{\"metrics\":{\"request_rate\":12,\"error_rate\":0.25}}") };
 
-	UNUSED(state);
 	/* The tick is ahead of the clock, so that a slow test still finds it current. */
 	status_cache_update_target(m.seen, STR(WEB), now_s + 60, &result,
 	    &(struct pipeline_observed){ .known = false });
@@ -416,13 +390,11 @@ object_list_includes_current_metrics_of_targets(void **state)
 	    "{\"error_rate\":0.25,\"request_rate\":12}");
 }
 
-static void
-object_list_is_paginated(void **state)
+TEST(object_list_is_paginated)
 {
 	struct value v = run_command("dashboard objects", "{\"limit\":2}");
 	const char *next;
 
-	UNUSED(state);
 	assert_int_equal(at(v, "objects").len, 2);
 	next = arena_printf(m.f->arena, "{\"after\":\"" STR_FMT "\"}",
 	    STR_ARG(value_str(at(v, "next"))));
@@ -433,12 +405,10 @@ object_list_is_paginated(void **state)
 	assert_int_equal(at(v, "objects").len, 1);
 }
 
-static void
-series_has_the_requested_points(void **state)
+TEST(series_has_the_requested_points)
 {
 	struct value v;
 
-	UNUSED(state);
 	v = run_command("dashboard history", "{\"key\":\"" WEB "\",\"points\":7}");
 	assert_in_range(at(v, "signals/queue").len, 7, 8);
 	expect_json(v, arena_printf(m.f->arena, "signals/queue/%d",
@@ -460,13 +430,11 @@ series_has_the_requested_points(void **state)
 }
 
 /* The decisions of the previous leader come from the state. */
-static void
-older_steps_come_from_stored_decisions(void **state)
+TEST(older_steps_come_from_stored_decisions)
 {
 	int64_t then_s = tick_s - 600;
 	struct value v;
 
-	UNUSED(state);
 	push(m.f, "eu", 'a', true);
 	does(m.f, STATE_DECIDE, json(m.f, "{\"rows\":[{\"kind\":\"target\","
 	    "\"key\":\"" WEB "\",\"revision\":1,\"activation\":%llu,"
@@ -489,8 +457,7 @@ older_steps_come_from_stored_decisions(void **state)
 }
 
 /* A decision has only the fields that changed, so an absent state is not "closed". */
-static void
-stored_circuit_decision_gives_the_effective_state(void **state)
+TEST(stored_circuit_decision_gives_the_effective_state)
 {
 	static const struct {
 		const char *circuit, *status;
@@ -503,7 +470,6 @@ stored_circuit_decision_gives_the_effective_state(void **state)
 		{ "{\"state\":\"open\"}", "{\"state\":\"closed\"}", ROW_CLOSED },
 	};
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++)
 		assert_int_equal(step_from_decision(m.f->arena, ROW_CIRCUIT,
 		    json(m.f, "{\"circuit\":%s,\"status\":%s}", cases[i].circuit,
@@ -511,12 +477,10 @@ stored_circuit_decision_gives_the_effective_state(void **state)
 }
 
 /* Uses a large fleet with long keys. */
-static void
-responses_stay_small_with_10000_targets(void **state)
+TEST(responses_stay_small_with_10000_targets)
 {
 	struct buf text = { 0 };
 
-	UNUSED(state);
 	for (int i = 0; i < 10000; i++) {
 		const char *key = arena_printf(m.f->arena, "eu-central-%d/team-"
 		    "%02d/deployment/some-service-%05d", i % 3, i % 40, i);
@@ -549,12 +513,10 @@ fail_rollout(const char *reason)
 	    row_enum_name(ROW_ENUM_step, (int)active.rollout.step), reason));
 }
 
-static void
-bundles_are_listed_by_region(void **state)
+TEST(bundles_are_listed_by_region)
 {
 	struct value v;
 
-	UNUSED(state);
 	push(m.f, "eu", 'a', true);
 	push(m.f, "eu", 'b', true);
 	push(m.f, "us", 'c', true);
@@ -589,10 +551,8 @@ bundles_are_listed_by_region(void **state)
 	assert_int_equal(v.len, 1);
 }
 
-static void
-unreadable_bundle_is_an_error(void **state)
+TEST(unreadable_bundle_is_an_error)
 {
-	UNUSED(state);
 	push(m.f, "eu", 'a', true);
 	IGNORE_RESULT(run_command("dashboard files",
 	    "{\"region\":\"eu\",\"version\":1}")
@@ -606,12 +566,10 @@ unreadable_bundle_is_an_error(void **state)
 	expect_outcome(ERR_NOTFOUND, "eu/9");
 }
 
-static void
-agent_list_is_bounded_and_filtered(void **state)
+TEST(agent_list_is_bounded_and_filtered)
 {
 	struct value v;
 
-	UNUSED(state);
 	for (int i = 0; i < 203; i++)
 		does(m.f, STATE_REGISTER_AGENT, json(m.f, "{\"agent\":\"a%d\","
 		    "\"region\":\"%s\",\"program\":\"regent-agent 1\"}", i,
@@ -634,36 +592,4 @@ agent_list_is_bounded_and_filtered(void **state)
 	run_jobs();
 	expect_json(m.response.result, "count", "1");
 	expect_json(m.response.result, "agents/0/agent", "\"a2\"");
-}
-
-int
-main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, open_all, close_all)
-	const struct CMUnitTest tests[] = {
-		TEST(healthy_cluster_has_no_alerts),
-		TEST(alerts_are_ordered_by_severity),
-		TEST(policy_error_appears_in_the_alert),
-		TEST(unmet_budget_is_a_warning_while_it_lasts),
-		TEST(unknown_size_has_no_desired_count),
-		TEST(anomaly_is_a_warning),
-		TEST(overrides_are_listed_as_intentional),
-		TEST(operator_changes_are_annotated),
-		TEST(excess_alerts_are_counted),
-		TEST(missing_leader_is_an_alert),
-		TEST(viewer_sees_only_its_regions),
-		TEST(cache_is_keyed_by_visible_regions),
-		TEST(object_list_includes_recent_steps),
-		TEST(object_list_includes_current_metrics_of_targets),
-		TEST(object_list_is_paginated),
-		TEST(series_has_the_requested_points),
-		TEST(older_steps_come_from_stored_decisions),
-		TEST(stored_circuit_decision_gives_the_effective_state),
-		TEST(responses_stay_small_with_10000_targets),
-		TEST(bundles_are_listed_by_region),
-		TEST(unreadable_bundle_is_an_error),
-		TEST(agent_list_is_bounded_and_filtered),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -146,6 +146,8 @@ close_all(void **state)
 	return member_close(state);
 }
 
+TEST_FIXTURE(open_all, close_all);
+
 /* Sends a request and waits for the response. */
 static void
 send_request(void (*fn)(struct dashboard *, const struct http_request *,
@@ -206,10 +208,8 @@ act_as_ann(const char *role, const char *region)
 
 /* Reads */
 
-static void
-every_route_responds(void **state)
+TEST(every_route_responds)
 {
-	UNUSED(state);
 	expect_get("overview", 200,
 	    "\"groups\":[{\"alerts\":0,\"circuits\":0,\"name\":\"eu/shop\"");
 	expect_get("objects", 200, "\"key\":\"" WEB "\"");
@@ -224,10 +224,8 @@ every_route_responds(void **state)
 	expect_get("history/", 400, "key");
 }
 
-static void
-query_parameters_are_validated(void **state)
+TEST(query_parameters_are_validated)
 {
-	UNUSED(state);
 	http.query = "points";
 	http.value = "3x";
 	expect_get("history/" WEB, 400, "points=3x is not a number");
@@ -243,10 +241,8 @@ query_parameters_are_validated(void **state)
 	expect_get("history/" WEB, 400, "ends before it begins");
 }
 
-static void
-anonymous_client_cannot_read_policies(void **state)
+TEST(anonymous_client_cannot_read_policies)
 {
-	UNUSED(state);
 	expect_get("bundles/eu/1", 403, "anonymous-data-api");
 	m.rt.config = &with_data;
 	expect_get("bundles/eu/1", 404, "eu/1");
@@ -254,10 +250,8 @@ anonymous_client_cannot_read_policies(void **state)
 	expect_get("bundles/eu/x", 404, "REGION/VERSION");
 }
 
-static void
-overview_falls_back_without_a_leader(void **state)
+TEST(overview_falls_back_without_a_leader)
 {
-	UNUSED(state);
 	m.is_leader = false;
 	m.leader = 0;
 	expect_get("overview", 200, "The cluster has no leader");
@@ -268,10 +262,8 @@ overview_falls_back_without_a_leader(void **state)
 	expect_get("objects", 503, "timed out");
 }
 
-static void
-roles_limit_the_visible_regions(void **state)
+TEST(roles_limit_the_visible_regions)
 {
-	UNUSED(state);
 	act_as_ann(NULL, NULL);
 	expect_get("overview", 403, "ann has no role");
 	act_as_ann("viewer", "us");
@@ -288,14 +280,12 @@ roles_limit_the_visible_regions(void **state)
 
 #define OVERRIDE "{\"key\":\"" WEB "\",\"replicas\":5,\"for\":\"1m\",\"note\":\"sale\"}"
 
-static void
-action_is_attributed_to_the_operator(void **state)
+TEST(action_is_attributed_to_the_operator)
 {
 	struct state_view *view;
 	struct value row;
 	struct row_target target;
 
-	UNUSED(state);
 	act_as_ann("operator", "eu");
 	http.act = "1";
 	http.site = "same-origin";
@@ -312,12 +302,10 @@ action_is_attributed_to_the_operator(void **state)
 	expect_post("bundle/rollback", "{\"region\":\"eu\",\"note\":\"bad\"}", 404, "eu");
 }
 
-static void
-unauthorized_action_changes_nothing(void **state)
+TEST(unauthorized_action_changes_nothing)
 {
 	size_t before = m.n_log;
 
-	UNUSED(state);
 	http.act = "1";
 	expect_post("target/override", OVERRIDE, 403, "operator certificate");
 	http.who.token = HTTP_CALLER;
@@ -327,10 +315,8 @@ unauthorized_action_changes_nothing(void **state)
 	expect_post("target/override", OVERRIDE, 403, "requires the role operator in region eu");
 }
 
-static void
-cross_site_action_is_rejected(void **state)
+TEST(cross_site_action_is_rejected)
 {
-	UNUSED(state);
 	act_as_ann("operator", "eu");
 	expect_post("target/override", OVERRIDE, 403, "Regent-Action");
 	http.act = "1";
@@ -341,10 +327,8 @@ cross_site_action_is_rejected(void **state)
 	assert_int_equal(m.n_log, 0);
 }
 
-static void
-action_body_is_validated(void **state)
+TEST(action_body_is_validated)
 {
-	UNUSED(state);
 	act_as_ann("admin", "*");
 	http.act = "1";
 	expect_post("target/override", "{\"key\":\"" WEB "\"}", 400, "`note`");
@@ -388,12 +372,10 @@ poll_once(void)
 	fire_timer();
 }
 
-static void
-subscriber_receives_changes(void **state)
+TEST(subscriber_receives_changes)
 {
 	struct http_stream *one = subscribe(), *two;
 
-	UNUSED(state);
 	poll_once();
 	assert_non_null(strstr(take_events(one), "event: overview\nid: "));
 	poll_once();
@@ -410,12 +392,10 @@ subscriber_receives_changes(void **state)
 	assert_non_null(strstr(take_events(two), "\"status\":\"override\""));
 }
 
-static void
-slow_or_revoked_subscriber_is_dropped(void **state)
+TEST(slow_or_revoked_subscriber_is_dropped)
 {
 	struct http_stream *slow = subscribe(), *fine = subscribe(), *denied;
 
-	UNUSED(state);
 	slow->slow = true;
 	poll_once();
 	assert_false(slow->open);
@@ -429,25 +409,4 @@ slow_or_revoked_subscriber_is_dropped(void **state)
 	poll_once();
 	assert_false(denied->open);
 	assert_true(fine->open);
-}
-
-int
-main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, open_all, close_all)
-	const struct CMUnitTest tests[] = {
-		TEST(every_route_responds),
-		TEST(query_parameters_are_validated),
-		TEST(anonymous_client_cannot_read_policies),
-		TEST(overview_falls_back_without_a_leader),
-		TEST(roles_limit_the_visible_regions),
-		TEST(action_is_attributed_to_the_operator),
-		TEST(unauthorized_action_changes_nothing),
-		TEST(cross_site_action_is_rejected),
-		TEST(action_body_is_validated),
-		TEST(subscriber_receives_changes),
-		TEST(slow_or_revoked_subscriber_is_dropped),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -33,6 +33,8 @@ end(void **state)
 	return 0;
 }
 
+TEST_FIXTURE(begin, end);
+
 /* Returns a tick's rows as "REGION N_TARGETS", with "!" after full ones. */
 static const char *
 summarize(int64_t tick_s, const char *external)
@@ -61,10 +63,8 @@ summarize(int64_t tick_s, const char *external)
 	return kept;
 }
 
-static void
-delta_has_only_changes(void **state)
+TEST(delta_has_only_changes)
 {
-	UNUSED(state);
 	assert_string_equal(summarize(HOUR, ""), "eu 2! us 1! ");
 	assert_string_equal(summarize(HOUR + 10, ""), "");
 	assert_string_equal(summarize(HOUR + 60, ""), "");
@@ -83,17 +83,14 @@ delta_has_only_changes(void **state)
 	assert_string_equal(summarize(HOUR + 3600, ""), "eu 2! us 1! ");
 }
 
-static void
-new_leader_writes_a_full_checkpoint(void **state)
+TEST(new_leader_writes_a_full_checkpoint)
 {
-	UNUSED(state);
 	assert_string_equal(summarize(HOUR, ""), "eu 2! us 1! ");
 	checkpointer_reset(&checkpointer);
 	assert_string_equal(summarize(HOUR + 60, ""), "eu 2! us 1! ");
 }
 
-static void
-large_region_is_split_into_rows(void **state)
+TEST(large_region_is_split_into_rows)
 {
 	enum { N = 2 * CHECKPOINT_TARGETS_MAX + 1 };
 	const struct checkpoint_region region = { "eu", 1, "" };
@@ -103,7 +100,6 @@ large_region_is_split_into_rows(void **state)
 	struct value rows;
 	uint32_t n = 0;
 
-	UNUSED(state);
 	for (size_t i = 0; i < N; i++)
 		targets[i] = (struct checkpoint_target){
 			str_from_c(arena_printf(arena, "eu/a/deployment/%zu",
@@ -119,17 +115,4 @@ large_region_is_split_into_rows(void **state)
 		n += row.observed.len;
 	}
 	assert_int_equal(n, N);
-}
-
-int
-main(void)
-{
-#define T(name) cmocka_unit_test_setup_teardown(name, begin, end)
-	const struct CMUnitTest tests[] = {
-		T(delta_has_only_changes),
-		T(new_leader_writes_a_full_checkpoint),
-		T(large_region_is_split_into_rows),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -36,24 +36,20 @@ end(struct cpu_budget *budget)
 	buf_fini(&budget->after);
 }
 
-static void
-fast_policy_evaluates_all_objects(void **state)
+TEST(fast_policy_evaluates_all_objects)
 {
 	struct cpu_budget budget = { 0 };
 
-	UNUSED(state);
 	for (int i = 0; i < 3; i++)
 		assert_string_equal(tick(&budget, NS_PER_MS, BEGIN_NS), keys);
 	end(&budget);
 }
 
-static void
-slow_policy_is_throttled_round_robin(void **state)
+TEST(slow_policy_is_throttled_round_robin)
 {
 	struct cpu_budget budget = { 0 };
 	int64_t now_ns = BEGIN_NS;
 
-	UNUSED(state);
 	for (size_t i = 0; i < 2 * strlen(keys); i++) {
 		const char *decided = tick(&budget, LONG_NS, now_ns);
 
@@ -70,12 +66,10 @@ slow_policy_is_throttled_round_robin(void **state)
 	end(&budget);
 }
 
-static void
-region_gets_500_ms_per_tick(void **state)
+TEST(region_gets_500_ms_per_tick)
 {
 	struct cpu_budget budget = { 0 };
 
-	UNUSED(state);
 	assert_string_equal(tick(&budget, 260 * NS_PER_MS, BEGIN_NS), "ab");
 	end(&budget);
 	budget = (struct cpu_budget){ 0 };
@@ -83,9 +77,19 @@ region_gets_500_ms_per_tick(void **state)
 	end(&budget);
 }
 
+TEST(allowance_of_many_objects_is_limited)
+{
+	struct cpu_budget budget = { .allowance_max_ns = 250 * NS_PER_MS };
+
+	assert_true(cpu_budget_allows(&budget, 1, STR("a"), BEGIN_NS));
+	while (!cpu_budget_charge(&budget, STR("a"), 400 * NS_PER_US, BEGIN_NS))
+		assert_true(budget.n < 10000);
+	assert_int_equal(budget.spent_ns / NS_PER_MS, LIMIT_REGION_CPU_MS + 250);
+	end(&budget);
+}
+
 /* Keys arrive in store order, which differs from byte order. */
-static void
-resumption_skips_no_object(void **state)
+TEST(resumption_skips_no_object)
 {
 	static const char *const names[] = { "eu/shop/d/a", "eu/shop/d/b",
 		"eu/shop-eu/d/a", "eu/shop.old/d/a" };
@@ -93,7 +97,6 @@ resumption_skips_no_object(void **state)
 	int64_t now_ns = BEGIN_NS;
 	uint64_t number = 0;
 
-	UNUSED(state);
 	for (size_t turn = 0; turn < ARRAY_LEN(names); turn++) {
 		size_t n = 0;
 
@@ -115,12 +118,10 @@ resumption_skips_no_object(void **state)
 }
 
 /* The budget grows with the number of objects. */
-static void
-many_fast_objects_stay_within_budget(void **state)
+TEST(many_fast_objects_stay_within_budget)
 {
 	struct cpu_budget budget = { 0 };
 
-	UNUSED(state);
 	for (int i = 0; i < 10000; i++) {
 		char key[8];
 		int len = snprintf(key, sizeof(key), "%06d", i);
@@ -131,33 +132,4 @@ many_fast_objects_stay_within_budget(void **state)
 		    200 * NS_PER_US, BEGIN_NS));
 	}
 	end(&budget);
-}
-
-static void
-allowance_of_many_objects_is_limited(void **state)
-{
-	struct cpu_budget budget = { .allowance_max_ns = 250 * NS_PER_MS };
-
-	UNUSED(state);
-	assert_true(cpu_budget_allows(&budget, 1, STR("a"), BEGIN_NS));
-	while (!cpu_budget_charge(&budget, STR("a"), 400 * NS_PER_US, BEGIN_NS))
-		assert_true(budget.n < 10000);
-	assert_int_equal(budget.spent_ns / NS_PER_MS, LIMIT_REGION_CPU_MS + 250);
-	end(&budget);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(fast_policy_evaluates_all_objects),
-		cmocka_unit_test(
-		    slow_policy_is_throttled_round_robin),
-		cmocka_unit_test(region_gets_500_ms_per_tick),
-		cmocka_unit_test(allowance_of_many_objects_is_limited),
-		cmocka_unit_test(resumption_skips_no_object),
-		cmocka_unit_test(many_fast_objects_stay_within_budget),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

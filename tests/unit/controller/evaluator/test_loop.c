@@ -152,6 +152,10 @@ begin(void **state)
 	return 0;
 }
 
+/* All tests share one member, because the evaluator lives until the
+ * process exits. */
+TEST_GROUP_FIXTURE(begin, member_close);
+
 static void
 advance_200_ms(void)
 {
@@ -179,10 +183,8 @@ run_30_s(void)
 	assert_in_range(ticks, 2, 4);
 }
 
-static void
-single_region_is_not_budgeted(void **state)
+TEST(single_region_is_not_budgeted)
 {
-	UNUSED(state);
 	put_target(m.f, "eu/a/deployment/x", 1, 9);
 	run_30_s();
 	assert_int_equal(n_budgeted, 0);
@@ -204,13 +206,11 @@ evaluated_ns(const char *key)
 	return object == NULL ? 0 : object->tick_s * NS_PER_S;
 }
 
-static void
-namespace_waits_only_for_its_own_queries(void **state)
+TEST(namespace_waits_only_for_its_own_queries)
 {
 	static const char *const keys[] = { "eu/blog/deployment/x", "eu/shop/deployment/x" };
 	unsigned n_early = 0;
 
-	UNUSED(state);
 	put_target(m.f, keys[0], 1, 9);
 	put_target(m.f, keys[1], 1, 9);
 	run_30_s();
@@ -239,12 +239,10 @@ last_tick_ns(enum row_object kind)
 	return status_cache_last_tick(m.seen, kind) * NS_PER_S;
 }
 
-static void
-long_scaling_tick_yields_to_circuits(void **state)
+TEST(long_scaling_tick_yields_to_circuits)
 {
 	const char *keys[60];
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(keys); i++) {
 		keys[i] = arena_printf(m.f->arena, "eu/n%zu/deployment/t%zu", i % 2, i);
 		put_target(m.f, keys[i], 1, 9);
@@ -268,12 +266,10 @@ long_scaling_tick_yields_to_circuits(void **state)
 		does(m.f, STATE_DELETE_TARGET, json(m.f, "{\"key\":\"%s\"}", keys[i]));
 }
 
-static void
-quiet_circuit_is_skipped_until_it_changes(void **state)
+TEST(quiet_circuit_is_skipped_until_it_changes)
 {
 	static const char key[] = "eu/b/circuit/pay";
 
-	UNUSED(state);
 	for (int i = 0; i < 2; i++)
 		does(m.f, STATE_PUT_CIRCUIT, json(m.f,
 		    "{\"key\":\"eu/%c/circuit/pay\",\"spec\":{\"service\":\"pay\"}}", 'a' + i));
@@ -294,12 +290,10 @@ quiet_circuit_is_skipped_until_it_changes(void **state)
 	assert_null(status_cache_find(m.seen, str_from_c(key)));
 }
 
-static void
-flood_of_events_leaves_other_namespaces_their_turn(void **state)
+TEST(flood_of_events_leaves_other_namespaces_their_turn)
 {
 	struct event_queue *queue = keep_alive(event_queue_new());
 
-	UNUSED(state);
 	for (int i = 0; i < 300; i++)
 		event_queue_push(queue,
 		    str_from_c(arena_printf(m.f->arena, "eu/a/circuit/%d", i % 100)));
@@ -308,17 +302,6 @@ flood_of_events_leaves_other_namespaces_their_turn(void **state)
 		assert_int_equal(str_eq_c(event_queue_pop(queue, m.f->arena), "eu/b/circuit/pay"),
 		    i == 1);
 	assert_true(event_queue_is_empty(queue));
-}
-
-/* It leaves the ticks behind, and therefore runs last. */
-static void
-queries_longer_than_the_interval_do_not_stop_ticks(void **state)
-{
-	UNUSED(state);
-	now_ns += 2 * PIPELINE_MISSED_S * NS_PER_S; /* The due tick now moves with the clock. */
-	queries.duration_ns = 11 * NS_PER_S;
-	advance_30_s();
-	assert_true(ticks > 0);
 }
 
 /* Many targets */
@@ -341,14 +324,12 @@ read_one(void *data, struct value row, struct arena *arena)
 	reading->peak_bytes = MAX(reading->peak_bytes, arena_bytes(arena));
 }
 
-static void
-many_targets_are_decided_in_little_memory(void **state)
+TEST(many_targets_are_decided_in_little_memory)
 {
 	struct reading reading = { .n = 0 };
 	struct buf labels = { 0 };
 	struct state_view *view;
 
-	UNUSED(state);
 	for (int i = 0; i < LABELS; i++)
 		buf_printf(&labels, "%s\"l%d\":\"%060d\"", i == 0 ? "" : ",", i,
 		    i);
@@ -539,13 +520,11 @@ roll_out_halving(struct scenario *p, struct rng *rng, const char *release)
 	return peak;
 }
 
-static void
-halving_version_is_never_promoted(void **state)
+TEST(halving_version_is_never_promoted)
 {
 	struct scenario p = { .seed = 0 };
 	size_t canaries = 0;
 
-	UNUSED(state);
 	for (; p.seed < SEEDS; p.seed++) {
 		struct rng rng;
 
@@ -564,14 +543,12 @@ halving_version_is_never_promoted(void **state)
 	assert_true(canaries > 0);
 }
 
-static void
-equivalent_version_is_promoted(void **state)
+TEST(equivalent_version_is_promoted)
 {
 	struct scenario p = { .seed = SEEDS };
 	struct rng rng;
 	uint64_t old;
 
-	UNUSED(state);
 	rng_seed(&rng, 1);
 	start_rollout(&p, &rng, "data.sizes[input.deployment] + 0",
 	    "{\"replay\":0,\"shadow\":\"1m\",\"canary\":\"1m\"}");
@@ -587,15 +564,13 @@ equivalent_version_is_promoted(void **state)
 }
 
 /* The candidate's windows must be full when it first decides. */
-static void
-candidate_windows_are_subscribed(void **state)
+TEST(candidate_windows_are_subscribed)
 {
 	struct str old = bundle_with("2", json(m.f, "{}"));
 	struct str new = bundle_with("2",
 	    json(m.f,
 		"{\"regent\":{\"targets\":{\"*\":{\"window\":\"30m\"}}}}"));
 
-	UNUSED(state);
 	put_target(m.f, "eu/a/deployment/kept", 1, 9);
 	for (int i = 0; i < 2; i++) {
 		struct str archive = i == 0 ? old : new;
@@ -615,13 +590,11 @@ candidate_windows_are_subscribed(void **state)
 	    json(m.f, "{\"key\":\"eu/a/deployment/kept\"}"));
 }
 
-static void
-empty_canary_holds_the_rollout(void **state)
+TEST(empty_canary_holds_the_rollout)
 {
 	struct scenario p = { .seed = SEEDS + 1 };
 	struct rng rng;
 
-	UNUSED(state);
 	rng_seed(&rng, 1);
 	start_rollout(&p, &rng, "data.sizes[input.deployment] + 0",
 	    "{\"replay\":0,\"shadow\":0,\"canary\":\"20s\","
@@ -634,26 +607,11 @@ empty_canary_holds_the_rollout(void **state)
 	    "no target or circuit"));
 }
 
-int
-main(void)
+/* It leaves the ticks behind, and therefore runs last. */
+TEST(queries_longer_than_the_interval_do_not_stop_ticks)
 {
-	/* All tests share one member, because the evaluator lives until the
-	 * process exits. */
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(single_region_is_not_budgeted),
-		cmocka_unit_test(namespace_waits_only_for_its_own_queries),
-		cmocka_unit_test(long_scaling_tick_yields_to_circuits),
-		cmocka_unit_test(quiet_circuit_is_skipped_until_it_changes),
-		cmocka_unit_test(flood_of_events_leaves_other_namespaces_their_turn),
-		cmocka_unit_test(many_targets_are_decided_in_little_memory),
-		cmocka_unit_test(
-		    halving_version_is_never_promoted),
-		cmocka_unit_test(
-		    equivalent_version_is_promoted),
-		cmocka_unit_test(candidate_windows_are_subscribed),
-		cmocka_unit_test(empty_canary_holds_the_rollout),
-		cmocka_unit_test(queries_longer_than_the_interval_do_not_stop_ticks),
-	};
-
-	return cmocka_run_group_tests(tests, begin, member_close);
+	now_ns += 2 * PIPELINE_MISSED_S * NS_PER_S; /* The due tick now moves with the clock. */
+	queries.duration_ns = 11 * NS_PER_S;
+	advance_30_s();
+	assert_true(ticks > 0);
 }

@@ -34,6 +34,8 @@ teardown(void **state)
 	return 0;
 }
 
+TEST_FIXTURE(setup, teardown);
+
 static void
 advance(struct env *w, int64_t ns)
 {
@@ -90,8 +92,7 @@ evaluate(struct env *w, enum tick_kind kind, int64_t tick_ns)
 
 /* Leadership */
 
-static void
-follower_evaluates_nothing(void **state)
+TEST(follower_evaluates_nothing)
 {
 	struct env *w = *state;
 
@@ -102,8 +103,7 @@ follower_evaluates_nothing(void **state)
 	}
 }
 
-static void
-new_leader_resumes_after_the_last_tick(void **state)
+TEST(new_leader_resumes_after_the_last_tick)
 {
 	struct env *w = *state;
 	int64_t late = PIPELINE_LATE_S * SECOND;
@@ -115,8 +115,7 @@ new_leader_resumes_after_the_last_tick(void **state)
 	assert_int_equal(next(w), SCHEDULER_IDLE);
 }
 
-static void
-circuit_tick_precedes_the_scaling_tick_of_the_same_time(void **state)
+TEST(circuit_tick_precedes_the_scaling_tick_of_the_same_time)
 {
 	struct env *w = *state;
 
@@ -130,8 +129,7 @@ circuit_tick_precedes_the_scaling_tick_of_the_same_time(void **state)
 
 /* Steps take up to three scaling intervals, events and changes never stop, and a scaling tick
  * may need many slices or wait for its queries. */
-static void
-no_work_starves_whatever_the_durations(void **state)
+TEST(no_work_starves_whatever_the_durations)
 {
 	struct env *w = *state;
 	const struct env initial = *w;
@@ -181,8 +179,7 @@ no_work_starves_whatever_the_durations(void **state)
 	}
 }
 
-static void
-reelected_leader_repeats_the_lookup(void **state)
+TEST(reelected_leader_repeats_the_lookup)
 {
 	struct env *w = *state;
 
@@ -195,8 +192,7 @@ reelected_leader_repeats_the_lookup(void **state)
 	assert_int_equal(next(w), SCHEDULER_IDLE);
 }
 
-static void
-failed_lookup_is_retried(void **state)
+TEST(failed_lookup_is_retried)
 {
 	struct env *w = *state;
 
@@ -207,8 +203,7 @@ failed_lookup_is_retried(void **state)
 	find(w, START_NS, START_NS);
 }
 
-static void
-tick_from_an_earlier_term_is_ignored(void **state)
+TEST(tick_from_an_earlier_term_is_ignored)
 {
 	struct env *w = *state;
 
@@ -223,8 +218,7 @@ tick_from_an_earlier_term_is_ignored(void **state)
 }
 
 /* Another leader may have advanced since the lookup began. */
-static void
-lookup_from_an_earlier_term_is_ignored(void **state)
+TEST(lookup_from_an_earlier_term_is_ignored)
 {
 	struct env *w = *state;
 
@@ -241,8 +235,7 @@ lookup_from_an_earlier_term_is_ignored(void **state)
 
 /* Due ticks */
 
-static void
-one_step_is_in_flight_at_a_time(void **state)
+TEST(one_step_is_in_flight_at_a_time)
 {
 	struct env *w = *state;
 
@@ -255,8 +248,7 @@ one_step_is_in_flight_at_a_time(void **state)
 	assert_int_equal(next(w), SCHEDULER_SUBSCRIBE);
 }
 
-static void
-every_tick_of_both_grids_is_evaluated_once_and_in_order(void **state)
+TEST(every_tick_of_both_grids_is_evaluated_once_and_in_order)
 {
 	struct env *w = *state;
 	int64_t last_ns[TICK_KINDS] = { START_NS, START_NS };
@@ -282,8 +274,7 @@ every_tick_of_both_grids_is_evaluated_once_and_in_order(void **state)
 	assert_int_equal(n[TICK_TARGETS], (300 - PIPELINE_LATE_S) / 15);
 }
 
-static void
-catch_up_is_bounded(void **state)
+TEST(catch_up_is_bounded)
 {
 	struct env *w = *state;
 
@@ -291,8 +282,7 @@ catch_up_is_bounded(void **state)
 	evaluate(w, TICK_TARGETS, START_NS - TARGET_NS - PIPELINE_MISSED_S * SECOND);
 }
 
-static void
-first_tick_has_no_catch_up(void **state)
+TEST(first_tick_has_no_catch_up)
 {
 	struct env *w = *state;
 
@@ -301,8 +291,7 @@ first_tick_has_no_catch_up(void **state)
 	assert_int_equal(next(w), SCHEDULER_IDLE);
 }
 
-static void
-unstarted_tick_is_returned_again(void **state)
+TEST(unstarted_tick_is_returned_again)
 {
 	struct env *w = *state;
 	struct scheduler_step first, second;
@@ -315,8 +304,7 @@ unstarted_tick_is_returned_again(void **state)
 	assert_int_equal(first.tick_ns, second.tick_ns);
 }
 
-static void
-a_tick_that_failed_is_evaluated_again(void **state)
+TEST(a_tick_that_failed_is_evaluated_again)
 {
 	struct env *w = *state;
 	int64_t tick_ns;
@@ -330,8 +318,7 @@ a_tick_that_failed_is_evaluated_again(void **state)
 
 /* Ticks in the future */
 
-static void
-future_ticks_are_rewound_after_the_grace_period(void **state)
+TEST(future_ticks_are_rewound_after_the_grace_period)
 {
 	struct env *w = *state;
 
@@ -352,8 +339,7 @@ future_ticks_are_rewound_after_the_grace_period(void **state)
 	assert_int_equal(next(w), SCHEDULER_TICK);
 }
 
-static void
-corrected_clock_cancels_the_rewind(void **state)
+TEST(corrected_clock_cancels_the_rewind)
 {
 	struct env *w = *state;
 
@@ -368,8 +354,7 @@ corrected_clock_cancels_the_rewind(void **state)
 	assert_true(w->step.noticed);
 }
 
-static void
-ticks_that_are_a_little_ahead_are_waited_for(void **state)
+TEST(ticks_that_are_a_little_ahead_are_waited_for)
 {
 	struct env *w = *state;
 	int64_t ahead_ns = (SCHEDULER_AHEAD_S - 1) * SECOND;
@@ -384,8 +369,7 @@ ticks_that_are_a_little_ahead_are_waited_for(void **state)
 	assert_int_equal(next(w), SCHEDULER_TICK);
 }
 
-static void
-failed_rewind_is_retried_after_a_delay(void **state)
+TEST(failed_rewind_is_retried_after_a_delay)
 {
 	struct env *w = *state;
 
@@ -404,8 +388,7 @@ failed_rewind_is_retried_after_a_delay(void **state)
 
 /* Window subscriptions */
 
-static void
-state_change_updates_the_subscriptions(void **state)
+TEST(state_change_updates_the_subscriptions)
 {
 	struct env *w = *state;
 
@@ -421,39 +404,4 @@ state_change_updates_the_subscriptions(void **state)
 	advance(w, SCHEDULER_SUBSCRIBE_MS * NS_PER_MS);
 	w->now.timeline++; /* a restored state may have the same revision */
 	subscribe(w);
-}
-
-#define WITH_ENV(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		WITH_ENV(follower_evaluates_nothing),
-		WITH_ENV(
-		    new_leader_resumes_after_the_last_tick),
-		WITH_ENV(circuit_tick_precedes_the_scaling_tick_of_the_same_time),
-		WITH_ENV(no_work_starves_whatever_the_durations),
-		WITH_ENV(reelected_leader_repeats_the_lookup),
-		WITH_ENV(failed_lookup_is_retried),
-		WITH_ENV(
-		    tick_from_an_earlier_term_is_ignored),
-		WITH_ENV(lookup_from_an_earlier_term_is_ignored),
-		WITH_ENV(one_step_is_in_flight_at_a_time),
-		WITH_ENV(
-		    every_tick_of_both_grids_is_evaluated_once_and_in_order),
-		WITH_ENV(catch_up_is_bounded),
-		WITH_ENV(first_tick_has_no_catch_up),
-		WITH_ENV(unstarted_tick_is_returned_again),
-		WITH_ENV(a_tick_that_failed_is_evaluated_again),
-		WITH_ENV(future_ticks_are_rewound_after_the_grace_period),
-		WITH_ENV(corrected_clock_cancels_the_rewind),
-		WITH_ENV(ticks_that_are_a_little_ahead_are_waited_for),
-		WITH_ENV(
-		    failed_rewind_is_retried_after_a_delay),
-		WITH_ENV(
-		    state_change_updates_the_subscriptions),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -38,6 +38,8 @@ end(void **state)
 	return 0;
 }
 
+TEST_FIXTURE(begin, end);
+
 static void
 target(struct env *w, const char *key, int64_t after_s, uint32_t desired,
     bool stuck)
@@ -87,8 +89,7 @@ expect_json(struct env *w, struct value value, const char *expected)
 	buf_fini(&text);
 }
 
-static void
-only_changes_add_steps(void **state)
+TEST(only_changes_add_steps)
 {
 	struct env *w = *state;
 	struct chart_span span = { BEGIN_S, BEGIN_S + 100, 10 };
@@ -120,23 +121,8 @@ forecast_after(struct env *w, int64_t after_s, const char *signal, int load)
 	    &(struct chart_span){ BEGIN_S, BEGIN_S + 180, 60 }, w->arena);
 }
 
-static void
-forecast_is_kept_until_its_signal_changes(void **state)
-{
-	struct env *w = *state;
-
-	forecast_after(w, 10, "request_rate", 10);
-	expect_json(w, forecast_after(w, 130, "request_rate", 20),
-	    "{\"expected\":[11,null,21],\"load\":[10,null,20],"
-	    "\"provisioned\":[12,null,22],\"signal\":\"request_rate\"}");
-	expect_json(w, forecast_after(w, 140, "cpu", 2),
-	    "{\"expected\":[null,null,3],\"load\":[null,null,2],"
-	    "\"provisioned\":[null,null,4],\"signal\":\"cpu\"}");
-}
-
 /* An override to 6 begins and ends between two ticks, so no guard caused the change. */
-static void
-override_between_ticks_adds_a_step(void **state)
+TEST(override_between_ticks_adds_a_step)
 {
 	struct env *w = *state;
 	const struct chart_span span = { BEGIN_S, BEGIN_S + 100, 10 };
@@ -157,8 +143,20 @@ override_between_ticks_adds_a_step(void **state)
 	    "[20,7,5,5,\"override\"]]");
 }
 
-static void
-steps_are_bounded(void **state)
+TEST(forecast_is_kept_until_its_signal_changes)
+{
+	struct env *w = *state;
+
+	forecast_after(w, 10, "request_rate", 10);
+	expect_json(w, forecast_after(w, 130, "request_rate", 20),
+	    "{\"expected\":[11,null,21],\"load\":[10,null,20],"
+	    "\"provisioned\":[12,null,22],\"signal\":\"request_rate\"}");
+	expect_json(w, forecast_after(w, 140, "cpu", 2),
+	    "{\"expected\":[null,null,3],\"load\":[null,null,2],"
+	    "\"provisioned\":[null,null,4],\"signal\":\"cpu\"}");
+}
+
+TEST(steps_are_bounded)
 {
 	struct env *w = *state;
 	const struct status_object *object;
@@ -179,8 +177,27 @@ expect_error_rates(struct env *w, const char *key, int64_t step_s, const char *e
 	    value_string_c("error_rate")), expected);
 }
 
-static void
-outage_is_plotted_in_full_after_ten_seconds(void **state)
+/* Three minutes, with no data for the second. */
+TEST(missing_points_are_null)
+{
+	struct env *w = *state;
+	const struct chart_span span = { BEGIN_S, BEGIN_S + 180, 60 };
+
+	target(w, WEB, 10, 4, false);
+	target(w, WEB, 20, 4, false);
+	target(w, WEB, 130, 4, false);
+	expect_json(w,
+	    chart_series_read(&status_cache_find(w->cache, STR(WEB))->metrics, &span,
+		NULL, w->arena),
+	    "{\"error_rate\":[0.25,null,0.25],"
+	    "\"p99_latency_ms\":[20,null,130]}");
+	expect_json(w,
+	    chart_series_read(&status_cache_find(w->cache, STR(WEB))->metrics, &span,
+		"error_rate", w->arena),
+	    "{\"error_rate\":[0.25,null,0.25]}");
+}
+
+TEST(outage_is_plotted_in_full_after_ten_seconds)
 {
 	struct env *w = *state;
 	struct metric_sums sums[STATUS_INTERVALS] = { { .requests = 50, .errors = 50 },
@@ -200,8 +217,7 @@ outage_is_plotted_in_full_after_ten_seconds(void **state)
 	expect_error_rates(w, PAY, 60, "[0.5]");
 }
 
-static void
-old_points_lose_resolution_and_then_expire(void **state)
+TEST(old_points_lose_resolution_and_then_expire)
 {
 	struct env *w = *state;
 	struct chart_series stored = { 0 };
@@ -220,29 +236,7 @@ old_points_lose_resolution_and_then_expire(void **state)
 	expect_error_rates(w, PAY, 60, "[null]");
 }
 
-/* Three minutes, with no data for the second. */
-static void
-missing_points_are_null(void **state)
-{
-	struct env *w = *state;
-	const struct chart_span span = { BEGIN_S, BEGIN_S + 180, 60 };
-
-	target(w, WEB, 10, 4, false);
-	target(w, WEB, 20, 4, false);
-	target(w, WEB, 130, 4, false);
-	expect_json(w,
-	    chart_series_read(&status_cache_find(w->cache, STR(WEB))->metrics, &span,
-		NULL, w->arena),
-	    "{\"error_rate\":[0.25,null,0.25],"
-	    "\"p99_latency_ms\":[20,null,130]}");
-	expect_json(w,
-	    chart_series_read(&status_cache_find(w->cache, STR(WEB))->metrics, &span,
-		"error_rate", w->arena),
-	    "{\"error_rate\":[0.25,null,0.25]}");
-}
-
-static void
-invisible_regions_are_filtered(void **state)
+TEST(invisible_regions_are_filtered)
 {
 	struct env *w = *state;
 	const struct status_object **list;
@@ -261,8 +255,7 @@ invisible_regions_are_filtered(void **state)
 }
 
 /* The pages list each object once, those with alerts first. */
-static void
-pages_cover_all_objects(void **state)
+TEST(pages_cover_all_objects)
 {
 	struct env *w = *state;
 	struct status_query query = { .limit = 7 };
@@ -299,8 +292,7 @@ pages_cover_all_objects(void **state)
 
 /* The integers up to 256 are exact in bfloat16. Their range changes, so that blocks are
  * packed again with more and with fewer bits. */
-static void
-packed_points_are_read_back(void **state)
+TEST_WITH(packed_points_are_read_back, NULL, NULL)
 {
 	enum { POINTS = 1200, KEPT = CHART_FINE_SPAN_S / CHART_FINE_S };
 	struct arena *arena = arena_new();
@@ -308,7 +300,6 @@ packed_points_are_read_back(void **state)
 	struct value points[POINTS];
 	struct rng rng;
 
-	UNUSED(state);
 	rng_seed(&rng, 1);
 	for (int i = 0; i < POINTS; i++) {
 		int64_t to_s = BEGIN_S + i * CHART_FINE_S;
@@ -331,24 +322,4 @@ packed_points_are_read_back(void **state)
 	}
 	chart_series_clear(&set);
 	arena_free(arena);
-}
-
-int
-main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, begin, end)
-	const struct CMUnitTest tests[] = {
-		TEST(only_changes_add_steps),
-		TEST(override_between_ticks_adds_a_step),
-		TEST(forecast_is_kept_until_its_signal_changes),
-		TEST(steps_are_bounded),
-		TEST(missing_points_are_null),
-		TEST(outage_is_plotted_in_full_after_ten_seconds),
-		TEST(old_points_lose_resolution_and_then_expire),
-		TEST(invisible_regions_are_filtered),
-		TEST(pages_cover_all_objects),
-		cmocka_unit_test(packed_points_are_read_back),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,13 +1,7 @@
 /* Tests that the per-object gauges reflect the last tick and disappear with
  * their objects. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "controller/evaluator/tick_metrics.h"
+#include "unit/harness.h"
 
 #define WEB "eu/shop/deployment/web"
 #define PAY "eu/shop/circuit/pay"
@@ -43,6 +37,8 @@ end(void **state)
 	mem_free(w);
 	return 0;
 }
+
+TEST_FIXTURE(begin, end);
 
 /* Returns true if the series exists, with any value. */
 static bool
@@ -96,8 +92,7 @@ target(struct env *w, uint64_t tick, const char *guard,
 	tick_metrics_target(w->gauges, STR(WEB), tick, &result, &observed);
 }
 
-static void
-target_gauges_match_the_tick(void **state)
+TEST(target_gauges_match_the_tick)
 {
 	struct env *w = *state;
 
@@ -119,8 +114,7 @@ target_gauges_match_the_tick(void **state)
 }
 
 /* A 0 would be mistaken for a replica count. */
-static void
-unobserved_replicas_have_no_series(void **state)
+TEST(unobserved_replicas_have_no_series)
 {
 	struct env *w = *state;
 
@@ -134,8 +128,7 @@ unobserved_replicas_have_no_series(void **state)
 	assert_true(has_series(w, METRIC_DESIRED, WEB));
 }
 
-static void
-only_the_current_guard_is_exported(void **state)
+TEST(only_the_current_guard_is_exported)
 {
 	struct env *w = *state;
 	const struct pipeline_observed none = { .known = false };
@@ -149,8 +142,7 @@ only_the_current_guard_is_exported(void **state)
 }
 
 /* Anomalies are rare, so other targets have no series. */
-static void
-anomaly_series_exists_only_while_active(void **state)
+TEST(anomaly_series_exists_only_while_active)
 {
 	struct env *w = *state;
 	const struct pipeline_observed none = { .known = false };
@@ -177,8 +169,7 @@ circuit(struct env *w, uint64_t tick, enum row_state state,
 	tick_metrics_circuit(w->gauges, STR(PAY), tick, &result);
 }
 
-static void
-a_circuit_is_in_one_state(void **state)
+TEST(a_circuit_is_in_one_state)
 {
 	struct env *w = *state;
 
@@ -192,8 +183,7 @@ a_circuit_is_in_one_state(void **state)
 }
 
 /* The computed state continues underneath an override. */
-static void
-override_sets_the_effective_state(void **state)
+TEST(override_sets_the_effective_state)
 {
 	struct env *w = *state;
 
@@ -206,8 +196,7 @@ override_sets_the_effective_state(void **state)
 	assert_true(has_state(w, METRIC_CIRCUIT_COMPUTED_STATE, "open"));
 }
 
-static void
-permits_are_exported_while_half_open(void **state)
+TEST(permits_are_exported_while_half_open)
 {
 	struct env *w = *state;
 
@@ -220,8 +209,7 @@ permits_are_exported_while_half_open(void **state)
 
 /* Removal */
 
-static void
-sweep_removes_unvisited_objects(void **state)
+TEST(sweep_removes_unvisited_objects)
 {
 	struct env *w = *state;
 	const struct pipeline_observed none = { .known = false };
@@ -245,8 +233,7 @@ sweep_removes_unvisited_objects(void **state)
 }
 
 /* Series from two controllers for one target would be summed. */
-static void
-deposed_leader_exports_nothing(void **state)
+TEST(deposed_leader_exports_nothing)
 {
 	struct env *w = *state;
 
@@ -260,8 +247,7 @@ deposed_leader_exports_nothing(void **state)
 	assert_true(gauge_value(w, METRIC_LIMITED, WEB, "max") == 1);
 }
 
-static void
-region_series_last_while_it_has_objects(void **state)
+TEST(region_series_last_while_it_has_objects)
 {
 	const struct env *w = *state;
 
@@ -281,8 +267,7 @@ region_series_last_while_it_has_objects(void **state)
 	assert_false(has_series(w, METRIC_EVAL_TIME, "eu"));
 }
 
-static void
-rollout_needs_attention_until_it_is_aborted(void **state)
+TEST(rollout_needs_attention_until_it_is_aborted)
 {
 	static const char *const cases[][2] = {
 		{ "\"stopped\"", "failed" },
@@ -309,26 +294,4 @@ rollout_needs_attention_until_it_is_aborted(void **state)
 	tick_metrics_clear(w->gauges);
 	assert_false(has_series(w, METRIC_ROLLOUT_ATTENTION, "eu"));
 	arena_free(arena);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-#define T(test) cmocka_unit_test_setup_teardown(test, begin, end)
-		T(target_gauges_match_the_tick),
-		T(unobserved_replicas_have_no_series),
-		T(only_the_current_guard_is_exported),
-		T(anomaly_series_exists_only_while_active),
-		T(a_circuit_is_in_one_state),
-		T(override_sets_the_effective_state),
-		T(permits_are_exported_while_half_open),
-		T(sweep_removes_unvisited_objects),
-		T(deposed_leader_exports_nothing),
-		T(region_series_last_while_it_has_objects),
-		T(rollout_needs_attention_until_it_is_aborted),
-#undef T
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

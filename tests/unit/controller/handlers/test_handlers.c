@@ -35,8 +35,7 @@ open_all(void **state)
 	return 0;
 }
 
-#define WITH_HANDLERS(test) \
-	cmocka_unit_test_setup_teardown(test, open_all, member_close)
+TEST_FIXTURE(open_all, member_close);
 
 /* Helpers */
 
@@ -81,111 +80,10 @@ keys(void)
 #define B "eu/shop/deployment/b"
 #define C "us/shop/deployment/c"
 
-static void
-list_filters_by_region_and_start_key(void **state)
-{
-	UNUSED(state);
-	put_target(m.f, A, 1, 9);
-	put_target(m.f, B, 1, 9);
-	put_target(m.f, C, 1, 9);
-	run_command("target list", " ");
-	assert_string_equal(keys(), A " " B " " C " ");
-	run_command("target list", "\"region\":\"eu\"");
-	assert_string_equal(keys(), A " " B " ");
-	run_command("target list", "\"after\":\"" A "\",\"limit\":1");
-	assert_string_equal(keys(), B " ");
-}
-
-static void
-list_returns_a_cursor(void **state)
-{
-	UNUSED(state);
-	put_target(m.f, A, 1, 9);
-	put_target(m.f, B, 1, 9);
-	put_target(m.f, C, 1, 9);
-	run_command("target list", "\"limit\":2");
-	assert_string_equal(keys(), A " " B " ");
-	assert_true(m.response.next.len != 0);
-	run_command("target list", "\"cursor\":\"" STR_FMT "\"",
-	    STR_ARG(m.response.next));
-	assert_string_equal(keys(), C " ");
-	assert_int_equal(m.response.next.len, 0);
-	run_command("target list", "\"cursor\":\"eu\"");
-	expect_outcome(ERR_INVAL, "the value of next");
-}
-
-static void
-a_row_is_shown_by_its_key(void **state)
-{
-	UNUSED(state);
-	put_target(m.f, A, 1, 9);
-	run_command("target show", "\"key\":\"" A "\"");
-	expect_outcome(OK, NULL);
-	assert_text(m.response.result, "key", A);
-	run_command("target show", "\"key\":\"" B "\"");
-	expect_outcome(ERR_NOTFOUND, B);
-}
-
-/* The dispatcher checks argument types for all commands. */
-static void
-argument_errors_name_the_field(void **state)
-{
-	UNUSED(state);
-	run_command("target show", " ");
-	expect_outcome(ERR_INVAL, "field \"key\" is missing");
-	run_command("circuit show", "\"key\":7");
-	expect_outcome(ERR_INVAL, "circuit show: field \"key\" is not text");
-	run_command("bundle show", " ");
-	expect_outcome(ERR_INVAL, "field \"region\" is missing");
-	run_command("target list", "\"limit\":-1");
-	expect_outcome(ERR_INVAL, "field \"limit\" is not a non-negative integer");
-	run_command("target put", "\"key\":\"" A "\"");
-	expect_outcome(ERR_INVAL, "field \"spec\" is missing");
-	run_command("target put", "\"key\":\"" A "\",\"spec\":[]");
-	expect_outcome(ERR_INVAL, "field \"spec\" is not a map");
-	assert_int_equal(m.n_log, 0);
-}
-
-/* Objects */
-
-static void
-a_spec_is_checked_before_it_is_proposed(void **state)
-{
-	static const struct {
-		const char *cmd, *spec, *expected;
-	} rows[] = {
-		{ "target put", "{\"min\":1}", "\"max\" is missing" },
-		{ "target put", "{\"min\":3,\"max\":2}", "min (3) is above" },
-		{ "target put", "{\"min\":1,\"max\":2,\"settings\":"
-		    "{\"up_percenz\":1}}", "scale_up.percent" },
-		{ "circuit put", "{}", "\"service\" is missing" },
-		{ "circuit put", "{\"service\":\"a\",\"scope\":\"world\"}",
-		    "\"fleet\", \"zone\" or \"agent\"" },
-	};
-
-	UNUSED(state);
-	for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
-		run_command(rows[i].cmd, "\"key\":\"eu/shop/%s/a\",\"spec\":%s",
-		    rows[i].cmd[0] == 'c' ? "circuit" : "deployment",
-		    rows[i].spec);
-		expect_outcome(ERR_INVAL, rows[i].expected);
-	}
-	assert_int_equal(m.n_log, 0);
-	run_command("target put",
-	    "\"key\":\"" A "\",\"spec\":{\"min\":1,\"max\":2}");
-	log_apply();
-	expect_outcome(OK, NULL);
-	assert_text(m.response.result, "key", A);
-}
-
-/* Typo checks */
-
-static void
-unknown_region_is_rejected(void **state)
+TEST(unknown_region_is_rejected)
 {
 	static const char spec[] = "\"spec\":{\"min\":1,\"max\":2}";
 
-	UNUSED(state);
 	run_command("target put", "\"key\":\"eu/a/d/x\",%s", spec);
 	log_apply(); /* the first region needs no confirmation */
 	expect_outcome(OK, NULL);
@@ -217,6 +115,8 @@ unknown_region_is_rejected(void **state)
 	expect_outcome(OK, NULL);
 }
 
+/* Typo checks */
+
 static void
 register_agent(const char *agent)
 {
@@ -226,8 +126,7 @@ register_agent(const char *agent)
 }
 
 /* Agents and circuits may be created later, so the put succeeds. */
-static void
-unknown_references_produce_notes(void **state)
+TEST(unknown_references_produce_notes)
 {
 	static const struct {
 		const char *spec, *expected;
@@ -246,7 +145,6 @@ unknown_references_produce_notes(void **state)
 		    "did you mean eu/a/circuit/pay?" },
 	};
 
-	UNUSED(state);
 	run_command("target put", "\"key\":\"eu/a/d/x\",\"spec\":{\"min\":1,"
 	    "\"max\":2,%s}", rows[1].spec);
 	log_apply();
@@ -265,8 +163,94 @@ unknown_references_produce_notes(void **state)
 	}
 }
 
-static void
-ambiguous_name_produces_a_note(void **state)
+TEST(list_filters_by_region_and_start_key)
+{
+	put_target(m.f, A, 1, 9);
+	put_target(m.f, B, 1, 9);
+	put_target(m.f, C, 1, 9);
+	run_command("target list", " ");
+	assert_string_equal(keys(), A " " B " " C " ");
+	run_command("target list", "\"region\":\"eu\"");
+	assert_string_equal(keys(), A " " B " ");
+	run_command("target list", "\"after\":\"" A "\",\"limit\":1");
+	assert_string_equal(keys(), B " ");
+}
+
+TEST(list_returns_a_cursor)
+{
+	put_target(m.f, A, 1, 9);
+	put_target(m.f, B, 1, 9);
+	put_target(m.f, C, 1, 9);
+	run_command("target list", "\"limit\":2");
+	assert_string_equal(keys(), A " " B " ");
+	assert_true(m.response.next.len != 0);
+	run_command("target list", "\"cursor\":\"" STR_FMT "\"",
+	    STR_ARG(m.response.next));
+	assert_string_equal(keys(), C " ");
+	assert_int_equal(m.response.next.len, 0);
+	run_command("target list", "\"cursor\":\"eu\"");
+	expect_outcome(ERR_INVAL, "the value of next");
+}
+
+TEST(a_row_is_shown_by_its_key)
+{
+	put_target(m.f, A, 1, 9);
+	run_command("target show", "\"key\":\"" A "\"");
+	expect_outcome(OK, NULL);
+	assert_text(m.response.result, "key", A);
+	run_command("target show", "\"key\":\"" B "\"");
+	expect_outcome(ERR_NOTFOUND, B);
+}
+
+/* The dispatcher checks argument types for all commands. */
+TEST(argument_errors_name_the_field)
+{
+	run_command("target show", " ");
+	expect_outcome(ERR_INVAL, "field \"key\" is missing");
+	run_command("circuit show", "\"key\":7");
+	expect_outcome(ERR_INVAL, "circuit show: field \"key\" is not text");
+	run_command("bundle show", " ");
+	expect_outcome(ERR_INVAL, "field \"region\" is missing");
+	run_command("target list", "\"limit\":-1");
+	expect_outcome(ERR_INVAL, "field \"limit\" is not a non-negative integer");
+	run_command("target put", "\"key\":\"" A "\"");
+	expect_outcome(ERR_INVAL, "field \"spec\" is missing");
+	run_command("target put", "\"key\":\"" A "\",\"spec\":[]");
+	expect_outcome(ERR_INVAL, "field \"spec\" is not a map");
+	assert_int_equal(m.n_log, 0);
+}
+
+/* Objects */
+
+TEST(a_spec_is_checked_before_it_is_proposed)
+{
+	static const struct {
+		const char *cmd, *spec, *expected;
+	} rows[] = {
+		{ "target put", "{\"min\":1}", "\"max\" is missing" },
+		{ "target put", "{\"min\":3,\"max\":2}", "min (3) is above" },
+		{ "target put", "{\"min\":1,\"max\":2,\"settings\":"
+		    "{\"up_percenz\":1}}", "scale_up.percent" },
+		{ "circuit put", "{}", "\"service\" is missing" },
+		{ "circuit put", "{\"service\":\"a\",\"scope\":\"world\"}",
+		    "\"fleet\", \"zone\" or \"agent\"" },
+	};
+
+	for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
+		run_command(rows[i].cmd, "\"key\":\"eu/shop/%s/a\",\"spec\":%s",
+		    rows[i].cmd[0] == 'c' ? "circuit" : "deployment",
+		    rows[i].spec);
+		expect_outcome(ERR_INVAL, rows[i].expected);
+	}
+	assert_int_equal(m.n_log, 0);
+	run_command("target put",
+	    "\"key\":\"" A "\",\"spec\":{\"min\":1,\"max\":2}");
+	log_apply();
+	expect_outcome(OK, NULL);
+	assert_text(m.response.result, "key", A);
+}
+
+TEST(ambiguous_name_produces_a_note)
 {
 	static const struct {
 		const char *key, *expected;
@@ -276,7 +260,6 @@ ambiguous_name_produces_a_note(void **state)
 		{ "eu/b/circuit/db", "" }, /* already exists */
 	};
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
 		run_command("circuit put", "\"key\":\"%s\",\"spec\":"
 		    "{\"service\":\"a\"}", rows[i].key);
@@ -288,10 +271,8 @@ ambiguous_name_produces_a_note(void **state)
 }
 
 /* `state` is the effective state, and `machine` the computed one. */
-static void
-circuit_shows_its_effective_state(void **state)
+TEST(circuit_shows_its_effective_state)
 {
-	UNUSED(state);
 	put_circuit(m.f, PAYMENTS);
 	run_command("circuit override", "\"key\":\"" PAYMENTS "\",\"state\":\"open\"");
 	log_apply();
@@ -310,12 +291,10 @@ circuit_shows_its_effective_state(void **state)
 
 /* Bundles and documents */
 
-static void
-active_version_is_marked(void **state)
+TEST(active_version_is_marked)
 {
 	struct value rows;
 
-	UNUSED(state);
 	push(m.f, "eu", 'a', true);
 	push(m.f, "eu", 'b', false);
 	push(m.f, "us", 'c', true);
@@ -332,10 +311,8 @@ active_version_is_marked(void **state)
 	assert_text(m.response.result, "note", "b");
 }
 
-static void
-document_region_defaults_to_all(void **state)
+TEST(document_region_defaults_to_all)
 {
-	UNUSED(state);
 	puts_document(m.f, "*", "a", "{}");
 	puts_document(m.f, "eu", "a", "{}");
 	run_command("data delete", "\"path\":\"a\"");
@@ -358,10 +335,8 @@ decide(const char *key, int64_t tick)
 	    "revision"), (long long)tick));
 }
 
-static void
-decisions_are_of_a_target_newest_first(void **state)
+TEST(decisions_are_of_a_target_newest_first)
 {
-	UNUSED(state);
 	put_target(m.f, A, 1, 9);
 	put_target(m.f, C, 1, 9);
 	decide(A, 10);
@@ -381,10 +356,8 @@ decisions_are_of_a_target_newest_first(void **state)
 }
 
 /* The request stays open for later decisions. */
-static void
-follow_keeps_the_request_open(void **state)
+TEST(follow_keeps_the_request_open)
 {
-	UNUSED(state);
 	m.followed = NULL;
 	run_command("decisions", "\"follow\":true");
 	expect_outcome(OK, NULL);
@@ -394,13 +367,11 @@ follow_keeps_the_request_open(void **state)
 }
 
 /* A watch sends the changes since the revision, then new ones. */
-static void
-watch_starts_after_a_revision(void **state)
+TEST(watch_starts_after_a_revision)
 {
 	struct state_view *view;
 	struct value rows;
 
-	UNUSED(state);
 	put_target(m.f, A, 1, 9);
 	put_target(m.f, B, 1, 9);
 	run_command("watch", "\"since\":1");
@@ -428,12 +399,10 @@ watch_starts_after_a_revision(void **state)
 
 /* Agents and members */
 
-static void
-agent_list_includes_liveness_and_leases(void **state)
+TEST(agent_list_includes_liveness_and_leases)
 {
 	struct value rows;
 
-	UNUSED(state);
 	run_command("agent register", "\"agent\":\"a1\",\"region\":\"eu\"");
 	log_apply();
 	run_command("agent register", "\"agent\":\"a2\",\"region\":\"eu\"");
@@ -448,12 +417,10 @@ agent_list_includes_liveness_and_leases(void **state)
 	assert_false(value_defined(wire_get(rows.items[1], "liveness")));
 }
 
-static void
-audit_names_the_deleted_agent(void **state)
+TEST(audit_names_the_deleted_agent)
 {
 	static const char *const notes[] = { "", ",\"note\":\"it moved\"" };
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(notes); i++) {
 		run_command("agent register", "\"agent\":\"a1\",\"region\":\"eu\"");
 		log_apply();
@@ -468,12 +435,10 @@ audit_names_the_deleted_agent(void **state)
 	assert_text(m.response.result.items[1], "key", "a1");
 }
 
-static void
-silent_member_is_unreachable(void **state)
+TEST(silent_member_is_unreachable)
 {
 	struct value members;
 
-	UNUSED(state);
 	m.leader = 2; /* the fixture allows requests only to this member */
 	run_command("cluster status", " ");
 	assert_int_equal(m.response.n, 0);
@@ -502,10 +467,8 @@ peer_responds(void)
 }
 
 /* The status waits for a running election. */
-static void
-status_waits_for_an_election(void **state)
+TEST(status_waits_for_an_election)
 {
-	UNUSED(state);
 	m.rt.config = &quick;
 	m.is_leader = false;
 	m.contact_ms = 100;
@@ -525,12 +488,10 @@ status_waits_for_an_election(void **state)
 }
 
 /* Without a quorum, the status must still arrive before the client's deadline. */
-static void
-status_responds_in_time_without_a_leader(void **state)
+TEST(status_responds_in_time_without_a_leader)
 {
 	struct request *request;
 
-	UNUSED(state);
 	m.rt.config = &quick;
 	m.is_leader = false;
 	m.leader = 0;
@@ -545,10 +506,8 @@ status_responds_in_time_without_a_leader(void **state)
 }
 
 /* A partitioned leader does not know yet that it is deposed. */
-static void
-partitioned_leader_reports_no_leader(void **state)
+TEST(partitioned_leader_reports_no_leader)
 {
-	UNUSED(state);
 	m.rt.config = &quick;
 	m.leader = 2; /* the fixture allows requests only to this member */
 	m.partitioned = true;
@@ -563,10 +522,8 @@ partitioned_leader_reports_no_leader(void **state)
 }
 
 /* Only the first chunk checks the members' versions, because that can be slow. */
-static void
-later_restore_chunks_skip_the_version_check(void **state)
+TEST(later_restore_chunks_skip_the_version_check)
 {
-	UNUSED(state);
 	send_command(arena_printf(m.f->arena, "{\"cmd\":\"restore put\",\"args\":"
 	    "{\"offset\":%d}}", STATE_CHUNK_SIZE),
 	    STR("bytes"));
@@ -575,12 +532,10 @@ later_restore_chunks_skip_the_version_check(void **state)
 	log_apply();
 }
 
-static void
-membership_changes_are_audited(void **state)
+TEST(membership_changes_are_audited)
 {
 	static const struct controller_config config = { .id = 1 };
 
-	UNUSED(state);
 	m.rt.config = &config;
 	run_command("cluster add", "\"member\":4");
 	expect_outcome(ERR_INVAL, "address is missing");
@@ -605,37 +560,4 @@ membership_changes_are_audited(void **state)
 	assert_int_equal(m.n_log, 2);
 	run_command("cluster recover", " ");
 	expect_outcome(ERR_REFUSED, "is reachable");
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		WITH_HANDLERS(unknown_region_is_rejected),
-		WITH_HANDLERS(unknown_references_produce_notes),
-		WITH_HANDLERS(list_filters_by_region_and_start_key),
-		WITH_HANDLERS(list_returns_a_cursor),
-		WITH_HANDLERS(a_row_is_shown_by_its_key),
-		WITH_HANDLERS(argument_errors_name_the_field),
-		WITH_HANDLERS(a_spec_is_checked_before_it_is_proposed),
-		WITH_HANDLERS(ambiguous_name_produces_a_note),
-		WITH_HANDLERS(circuit_shows_its_effective_state),
-		WITH_HANDLERS(active_version_is_marked),
-		WITH_HANDLERS(document_region_defaults_to_all),
-		WITH_HANDLERS(decisions_are_of_a_target_newest_first),
-		WITH_HANDLERS(follow_keeps_the_request_open),
-		WITH_HANDLERS(watch_starts_after_a_revision),
-		WITH_HANDLERS(agent_list_includes_liveness_and_leases),
-		WITH_HANDLERS(audit_names_the_deleted_agent),
-		WITH_HANDLERS(silent_member_is_unreachable),
-		WITH_HANDLERS(
-		    status_waits_for_an_election),
-		WITH_HANDLERS(status_responds_in_time_without_a_leader),
-		WITH_HANDLERS(partitioned_leader_reports_no_leader),
-		WITH_HANDLERS(later_restore_chunks_skip_the_version_check),
-		WITH_HANDLERS(
-		    membership_changes_are_audited),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,12 +1,6 @@
 /* Tests when a leader hands over, in a model of three members. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "controller/health/handover.h"
+#include "unit/harness.h"
 
 enum { N = 3, POLL_S = 2 };
 
@@ -36,6 +30,8 @@ teardown(void **state)
 	arena_free(m.arena);
 	return 0;
 }
+
+TEST_FIXTURE(setup, teardown);
 
 /* Sets the agents that report to the leader and to the two members after it. */
 static void
@@ -78,10 +74,8 @@ run(int64_t seconds)
 	}
 }
 
-static void
-follower_that_hears_most_takes_over_once(void **state)
+TEST(follower_that_hears_most_takes_over_once)
 {
-	UNUSED(state);
 	set_reporting("{}", "{\"eu\":6}", "{\"eu\":9}");
 	run(8);
 	assert_int_equal(m.n_transfers, 0);
@@ -91,10 +85,8 @@ follower_that_hears_most_takes_over_once(void **state)
 	assert_int_equal(m.n_transfers, 1);
 }
 
-static void
-leader_that_receives_a_third_fewer_hands_over(void **state)
+TEST(leader_that_receives_a_third_fewer_hands_over)
 {
-	UNUSED(state);
 	set_reporting("{\"eu\":201}", "{\"eu\":300}", "{}");
 	run(60);
 	assert_int_equal(m.n_transfers, 0);
@@ -103,10 +95,8 @@ leader_that_receives_a_third_fewer_hands_over(void **state)
 	assert_int_equal(m.leader, 1);
 }
 
-static void
-small_brief_or_balanced_differences_change_nothing(void **state)
+TEST(small_brief_or_balanced_differences_change_nothing)
 {
-	UNUSED(state);
 	set_reporting("{\"eu\":7}", "{\"eu\":10}", "null");
 	run(60);
 	set_reporting("{\"eu\":1}", "{\"us\":1000}", "{}");
@@ -120,10 +110,8 @@ small_brief_or_balanced_differences_change_nothing(void **state)
 	assert_int_equal(m.n_transfers, 0);
 }
 
-static void
-one_region_moves_leadership_once_per_hour(void **state)
+TEST(one_region_moves_leadership_once_per_hour)
 {
-	UNUSED(state);
 	for (int s = 0; s < 3600; s += POLL_S) {
 		set_reporting("{\"eu\":1,\"us\":1}", "{\"eu\":1,\"us\":1,\"evil\":1000}",
 		    "{\"eu\":1,\"us\":1,\"evil\":1000}");
@@ -136,10 +124,8 @@ one_region_moves_leadership_once_per_hour(void **state)
 	assert_int_equal(m.n_transfers, 2);
 }
 
-static void
-operators_transfer_is_not_reversed(void **state)
+TEST(operators_transfer_is_not_reversed)
 {
-	UNUSED(state);
 	set_reporting("{\"eu\":3}", "{}", "{}");
 	transfer(1);
 	run(580);
@@ -149,10 +135,8 @@ operators_transfer_is_not_reversed(void **state)
 	assert_int_equal(m.leader, 2);
 }
 
-static void
-loss_that_follows_the_leader_is_rate_limited(void **state)
+TEST(loss_that_follows_the_leader_is_rate_limited)
 {
-	UNUSED(state);
 	for (int s = 0; s < 600; s += POLL_S) {
 		set_reporting("{}", "{\"eu\":1}", "{\"eu\":1}");
 		run(POLL_S);
@@ -163,21 +147,4 @@ loss_that_follows_the_leader_is_rate_limited(void **state)
 		run(POLL_S);
 	}
 	assert_int_equal(m.n_transfers, N * 3);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(follower_that_hears_most_takes_over_once),
-		TEST(leader_that_receives_a_third_fewer_hands_over),
-		TEST(small_brief_or_balanced_differences_change_nothing),
-		TEST(one_region_moves_leadership_once_per_hour),
-		TEST(operators_transfer_is_not_reversed),
-		TEST(loss_that_follows_the_leader_is_rate_limited),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

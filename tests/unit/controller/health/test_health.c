@@ -53,6 +53,8 @@ open_all(void **state)
 	return 0;
 }
 
+TEST_FIXTURE(open_all, member_close);
+
 static void
 tick_target(const char *key)
 {
@@ -102,10 +104,8 @@ report_has(const char *text)
 	return found;
 }
 
-static void
-health_is_unknown_only_while_objects_await_a_tick(void **state)
+TEST(health_is_unknown_only_while_objects_await_a_tick)
 {
-	UNUSED(state);
 	assert_true(report_has("\"healthy\""));
 	does(m.f, STATE_PUT_TARGET, json(m.f, "{\"key\":\"" WEB "\",\"spec\":{\"min\":1}}"));
 	assert_true(report_has("\"unknown\""));
@@ -113,8 +113,7 @@ health_is_unknown_only_while_objects_await_a_tick(void **state)
 	assert_true(report_has("\"healthy\""));
 }
 
-static void
-error_rate_needs_evidence_and_does_not_flap(void **state)
+TEST(error_rate_needs_evidence_and_does_not_flap)
 {
 	static const struct {
 		uint64_t calls, errors;
@@ -122,7 +121,6 @@ error_rate_needs_evidence_and_does_not_flap(void **state)
 	} steps[] = { { 3, 1, false }, { 1000, 40, false }, { 100, 14, true }, { 1000, 40, true },
 		{ 1000, 20, false }, { 1000, 40, false }, { 6, 6, true }, { 0, 0, false } };
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(steps); i++) {
 		circuit.calls = steps[i].calls;
 		circuit.errors = steps[i].errors;
@@ -134,8 +132,7 @@ error_rate_needs_evidence_and_does_not_flap(void **state)
 	assert_string_equal(after(20), "high_error_rate");
 }
 
-static void
-rejections_are_a_problem_while_an_agent_limits_calls(void **state)
+TEST(rejections_are_a_problem_while_an_agent_limits_calls)
 {
 	static const struct {
 		uint64_t rejected;
@@ -144,7 +141,6 @@ rejections_are_a_problem_while_an_agent_limits_calls(void **state)
 		{ 300, "\"limit\":4", "high_error_rate" } };
 	struct wire_report report;
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(steps); i++) {
 		wire_report_read(json(m.f, "{\"agent\":\"a\",\"local_breakers\":[{\"key\":\"" PAY "\",%s}]}",
 		    steps[i].item), &report);
@@ -158,20 +154,16 @@ rejections_are_a_problem_while_an_agent_limits_calls(void **state)
 	assert_string_equal(after(20), "");
 }
 
-static void
-queried_error_rate_is_weighed_by_the_request_rate(void **state)
+TEST(queried_error_rate_is_weighed_by_the_request_rate)
 {
-	UNUSED(state);
 	set_metrics("\"error_rate\":0.33,\"request_rate\":0.05");
 	assert_string_equal(after(20), "");
 	set_metrics("\"error_rate\":0.14");
 	assert_string_equal(after(1), "high_error_rate");
 }
 
-static void
-new_target_has_time_for_its_first_metrics(void **state)
+TEST(new_target_has_time_for_its_first_metrics)
 {
-	UNUSED(state);
 	set_metrics("");
 	target.failure = PIPELINE_UNDEFINED;
 	target.text = "no result";
@@ -184,10 +176,8 @@ new_target_has_time_for_its_first_metrics(void **state)
 	assert_string_equal(after(20), "policy_failing");
 }
 
-static void
-restarted_leader_waits_for_reports(void **state)
+TEST(restarted_leader_waits_for_reports)
 {
-	UNUSED(state);
 	m.rt.started_ns = now_s * NS_PER_S;
 	target.spec.changed_s = now_s - 600;
 	set_metrics("");
@@ -230,12 +220,10 @@ report_certificate(int64_t valid_s)
 	liveness_set_status(liveness_touch(m.registry, STR("eu/n1"), clock_mono_ns()), &report, 0);
 }
 
-static void
-agent_that_only_repeats_a_report_is_down(void **state)
+TEST(agent_that_only_repeats_a_report_is_down)
 {
 	size_t known, reporting;
 
-	UNUSED(state);
 	does(m.f, STATE_REGISTER_AGENT, json(m.f, "{\"agent\":\"n1\",\"region\":\"eu\"}"));
 	for (uint64_t i = 0; i < 12; i++) {
 		assert_true(liveness_admit_report(m.registry, STR("eu/n1"), 1, MIN(i, 6),
@@ -250,13 +238,11 @@ agent_that_only_repeats_a_report_is_down(void **state)
 	assert_int_equal(reporting, 0);
 }
 
-static void
-only_a_recovery_is_sent_as_resolved(void **state)
+TEST(only_a_recovery_is_sent_as_resolved)
 {
 	struct outbox outbox = { 0 };
 	const char *text;
 
-	UNUSED(state);
 	report_certificate(3600);
 	assert_non_null(strstr(messages(&outbox, 2), "expires soon"));
 	report_certificate(-3600);
@@ -268,13 +254,11 @@ only_a_recovery_is_sent_as_resolved(void **state)
 	outbox_fini(&outbox);
 }
 
-static void
-few_samples_are_not_lost_metrics(void **state)
+TEST(few_samples_are_not_lost_metrics)
 {
 	static const char *const lines[] = { "freshness 4 (3 samples, 20 required)",
 		"freshness 4 (no agent reports metrics)" };
 
-	UNUSED(state);
 	target.guard = "freshness";
 	target.n_trace = 1;
 	target.trace = &lines[0];
@@ -283,12 +267,10 @@ few_samples_are_not_lost_metrics(void **state)
 	assert_string_equal(after(1), "metrics_lost");
 }
 
-static void
-causes_are_all_listed_but_not_their_effects(void **state)
+TEST(causes_are_all_listed_but_not_their_effects)
 {
 	static const char *const line = "no_help 8 (CPU is at 20%)";
 
-	UNUSED(state);
 	target.failure = PIPELINE_UNDEFINED;
 	target.text = "no result";
 	target.evidence = (struct decision_evidence){ .warm = true, .n_missing_metrics = 1,
@@ -305,10 +287,8 @@ causes_are_all_listed_but_not_their_effects(void **state)
 	    "policy_failing scale_out_ineffective");
 }
 
-static void
-hidden_overload_is_a_problem_and_explains_lost_metrics(void **state)
+TEST(hidden_overload_is_a_problem_and_explains_lost_metrics)
 {
-	UNUSED(state);
 	target.spec.self_tuning = true;
 	assert_string_equal(after(100), "");
 	target.input = json(m.f, "{\"metrics\":{\"request_rate\":10},"
@@ -324,10 +304,8 @@ hidden_overload_is_a_problem_and_explains_lost_metrics(void **state)
 	assert_true(report_has("Start the exporter"));
 }
 
-static void
-maximum_is_a_problem_only_if_more_is_needed(void **state)
+TEST(maximum_is_a_problem_only_if_more_is_needed)
 {
-	UNUSED(state);
 	target.proposed = target.desired = 9;
 	assert_string_equal(after(60), "");
 	target.proposed = 12;
@@ -342,10 +320,8 @@ maximum_is_a_problem_only_if_more_is_needed(void **state)
 	assert_true(report_has("violates its SLO"));
 }
 
-static void
-other_region_of_an_agent_needs_a_role_there(void **state)
+TEST(other_region_of_an_agent_needs_a_role_there)
 {
-	UNUSED(state);
 	target.actuator = value_string_c("n1");
 	assert_string_equal(after(1), "");
 	assert_string_equal(after(10), "actuator_missing");
@@ -360,12 +336,10 @@ other_region_of_an_agent_needs_a_role_there(void **state)
 	assert_true(report_has("No agent n1") && !report_has("region us"));
 }
 
-static void
-reached_quota_is_listed_until_a_row_is_deleted(void **state)
+TEST(reached_quota_is_listed_until_a_row_is_deleted)
 {
 	const int share = STATE_GRANTS_MAX * 3 / 4;
 
-	UNUSED(state);
 	does(m.f, STATE_PUT_TARGET, json(m.f, "{\"key\":\"" WEB "\",\"spec\":{\"min\":1}}"));
 	does(m.f, STATE_PUT_TARGET, json(m.f, "{\"key\":\"us/a/b/c\",\"spec\":{\"min\":1}}"));
 	for (int i = 0; i < share; i++)
@@ -377,10 +351,39 @@ reached_quota_is_listed_until_a_row_is_deleted(void **state)
 	assert_string_equal(after(5), "");
 }
 
+static struct cluster_member peer;
+
 static void
-limit_is_listed_while_it_is_sustained(void **state)
+get_status_with_peer(struct cluster_status *ret)
 {
-	UNUSED(state);
+	get_status(ret);
+	ret->members[ret->n_members++] = peer;
+}
+
+TEST(member_that_lags_or_diverges_is_listed)
+{
+	m.get_status = get_status_with_peer;
+	peer = (struct cluster_member){ .id = 2, .connected = true, .rejoining = true };
+	assert_string_equal(after(5), "");
+	assert_string_equal(after(10), "member_behind");
+	peer = (struct cluster_member){ .id = 2, .connected = true, .differs_at = 7 };
+	assert_string_equal(after(1), "member_diverged");
+	peer.differs_at = 0;
+	assert_string_equal(after(1), "");
+}
+
+TEST(member_clock_is_listed_beyond_two_seconds)
+{
+	m.get_status = get_status_with_peer;
+	peer = (struct cluster_member){ .id = 2, .connected = true, .clock_ms = 1900 };
+	assert_string_equal(after(60), "");
+	peer.clock_ms = 2100;
+	IGNORE_RESULT(after(1));
+	assert_string_equal(after(60), "clock_skew");
+}
+
+TEST(limit_is_listed_while_it_is_sustained)
+{
 	for (int round = 0; round < 3; round++) {
 		assert_string_equal(after(LIMIT_GAP_S + 1), "");
 		for (int i = 1; i < LIMIT_SUSTAINED_S; i++) {
@@ -397,10 +400,8 @@ limit_is_listed_while_it_is_sustained(void **state)
 	assert_string_equal(after(2 * LIMIT_GAP_S), "");
 }
 
-static void
-limit_is_shown_only_to_its_scope(void **state)
+TEST(limit_is_shown_only_to_its_scope)
 {
-	UNUSED(state);
 	does(m.f, STATE_PUT_TARGET, json(m.f, "{\"key\":\"" WEB "\",\"spec\":{\"min\":1}}"));
 	limit_reached_in(LIMIT_ID_FORECASTS, STR("eu/shop"));
 	limit_reached_in(LIMIT_ID_CPU, STR("eu/mail"));
@@ -416,10 +417,8 @@ limit_is_shown_only_to_its_scope(void **state)
 	assert_string_equal(after(61), "");
 }
 
-static void
-every_counted_limit_becomes_a_problem(void **state)
+TEST(every_counted_limit_becomes_a_problem)
 {
-	UNUSED(state);
 	for (int i = 0; i < LIMIT_SUSTAINED_S; i++, now_s++)
 		for (enum limit_id id = 0; id < LIMIT_ID__COUNT; id++)
 			limit_reached(id);
@@ -428,10 +427,8 @@ every_counted_limit_becomes_a_problem(void **state)
 		assert_true(report_has(arena_printf(m.f->arena, ":%s\"", limit_infos[id].name)));
 }
 
-static void
-truncated_report_has_every_type(void **state)
+TEST(truncated_report_has_every_type)
 {
-	UNUSED(state);
 	target.stuck = true;
 	for (int i = 0; i < 600; i++)
 		tick_target(arena_printf(m.f->arena, "eu/n/deployment/d%d", i));
@@ -441,10 +438,8 @@ truncated_report_has_every_type(void **state)
 	assert_true(metric_value(m.rt.metrics, METRIC_PROBLEMS, "target_stuck", "critical") == 601);
 }
 
-static void
-ticks_stall_only_on_the_leader(void **state)
+TEST(ticks_stall_only_on_the_leader)
 {
-	UNUSED(state);
 	assert_string_equal(after(60), "");
 	ticking = false;
 	now_s += 600; /* The process was suspended. */
@@ -457,10 +452,8 @@ ticks_stall_only_on_the_leader(void **state)
 	assert_null(strstr(after(60), "decisions_stalled"));
 }
 
-static void
-slow_applier_is_not_stalled(void **state)
+TEST(slow_applier_is_not_stalled)
 {
-	UNUSED(state);
 	queued_index = 50;
 	while (++applied_index < 5)
 		assert_string_equal(after(10), "");
@@ -469,10 +462,8 @@ slow_applier_is_not_stalled(void **state)
 	assert_string_equal(after(60), "");
 }
 
-static void
-new_leader_is_not_healthy_while_a_problem_lasts(void **state)
+TEST(new_leader_is_not_healthy_while_a_problem_lasts)
 {
-	UNUSED(state);
 	does(m.f, STATE_PUT_TARGET, json(m.f, "{\"key\":\"" WEB "\",\"spec\":{\"min\":1}}"));
 	target.spec.changed_s = now_s - 600;
 	target.actuator = json(m.f, "{\"pool\":\"gpu\"}");
@@ -484,10 +475,8 @@ new_leader_is_not_healthy_while_a_problem_lasts(void **state)
 	assert_string_equal(after(1), "target_at_max");
 }
 
-static void
-tripping_circuit_is_one_problem_until_it_is_forced(void **state)
+TEST(tripping_circuit_is_one_problem_until_it_is_forced)
 {
-	UNUSED(state);
 	does(m.f, STATE_PUT_CIRCUIT,
 	    json(m.f, "{\"key\":\"" PAY "\",\"spec\":{\"service\":\"p\"}}"));
 	circuit.calls = circuit.errors = 100;
@@ -498,8 +487,7 @@ tripping_circuit_is_one_problem_until_it_is_forced(void **state)
 	assert_false(report_has("circuit_open"));
 }
 
-static void
-agent_cannot_forge_ids_or_lines(void **state)
+TEST(agent_cannot_forge_ids_or_lines)
 {
 	const struct wire_report report = { .region = STR("eu"), .agent = STR("n1"),
 		.status = json(m.f, "{\"sources\":[{\"name\":\"a\\u00001\",\"error\":\"x\\n! y\"},"
@@ -507,7 +495,6 @@ agent_cannot_forge_ids_or_lines(void **state)
 		    "{\"name\":\"%3000d\",\"error\":\"x\"}]}", 0) };
 	struct problem_list list;
 
-	UNUSED(state);
 	liveness_set_status(liveness_touch(m.registry, STR("eu/n1"), clock_mono_ns()), &report, 0);
 	list = health_problems(m.health);
 	assert_int_equal(list.n, 3);
@@ -516,75 +503,4 @@ agent_cannot_forge_ids_or_lines(void **state)
 		assert_true(strlen(list.items[i].id) < 600);
 		assert_null(strchr(list.items[i].cause, '\n'));
 	}
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, open_all, member_close)
-
-static struct cluster_member peer;
-
-static void
-get_status_with_peer(struct cluster_status *ret)
-{
-	get_status(ret);
-	ret->members[ret->n_members++] = peer;
-}
-
-static void
-member_that_lags_or_diverges_is_listed(void **state)
-{
-	UNUSED(state);
-	m.get_status = get_status_with_peer;
-	peer = (struct cluster_member){ .id = 2, .connected = true, .rejoining = true };
-	assert_string_equal(after(5), "");
-	assert_string_equal(after(10), "member_behind");
-	peer = (struct cluster_member){ .id = 2, .connected = true, .differs_at = 7 };
-	assert_string_equal(after(1), "member_diverged");
-	peer.differs_at = 0;
-	assert_string_equal(after(1), "");
-}
-
-static void
-member_clock_is_listed_beyond_two_seconds(void **state)
-{
-	UNUSED(state);
-	m.get_status = get_status_with_peer;
-	peer = (struct cluster_member){ .id = 2, .connected = true, .clock_ms = 1900 };
-	assert_string_equal(after(60), "");
-	peer.clock_ms = 2100;
-	IGNORE_RESULT(after(1));
-	assert_string_equal(after(60), "clock_skew");
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(health_is_unknown_only_while_objects_await_a_tick),
-		TEST(error_rate_needs_evidence_and_does_not_flap),
-		TEST(rejections_are_a_problem_while_an_agent_limits_calls),
-		TEST(queried_error_rate_is_weighed_by_the_request_rate),
-		TEST(new_target_has_time_for_its_first_metrics),
-		TEST(restarted_leader_waits_for_reports),
-		TEST(agent_that_only_repeats_a_report_is_down),
-		TEST(only_a_recovery_is_sent_as_resolved),
-		TEST(few_samples_are_not_lost_metrics),
-		TEST(causes_are_all_listed_but_not_their_effects),
-		TEST(hidden_overload_is_a_problem_and_explains_lost_metrics),
-		TEST(maximum_is_a_problem_only_if_more_is_needed),
-		TEST(other_region_of_an_agent_needs_a_role_there),
-		TEST(reached_quota_is_listed_until_a_row_is_deleted),
-		TEST(member_that_lags_or_diverges_is_listed),
-		TEST(member_clock_is_listed_beyond_two_seconds),
-		TEST(limit_is_listed_while_it_is_sustained),
-		TEST(limit_is_shown_only_to_its_scope),
-		TEST(every_counted_limit_becomes_a_problem),
-		TEST(truncated_report_has_every_type),
-		TEST(ticks_stall_only_on_the_leader),
-		TEST(slow_applier_is_not_stalled),
-		TEST(new_leader_is_not_healthy_while_a_problem_lasts),
-		TEST(tripping_circuit_is_one_problem_until_it_is_forced),
-		TEST(agent_cannot_forge_ids_or_lines),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,12 +1,6 @@
 /* Tests incident tracking and message rendering, on an injected clock. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "controller/notify/message.h"
+#include "unit/harness.h"
 
 static struct world {
 	struct arena *arena;
@@ -36,6 +30,8 @@ teardown(void **state)
 	arena_free(w.arena);
 	return 0;
 }
+
+TEST_FIXTURE(setup, teardown);
 
 static struct problem *
 add(enum problem_type type)
@@ -80,10 +76,8 @@ deliver(bool refresh)
 
 #define EXPECT_AFTER(seconds, text) (pass(seconds), assert_string_equal(deliver(false), text))
 
-static void
-brief_gap_does_not_split_an_incident(void **state)
+TEST(brief_gap_does_not_split_an_incident)
 {
-	UNUSED(state);
 	add(PROBLEM_CIRCUIT_OPEN);
 	pass(1);
 	assert_false(outbox_next(&w.outbox, false, 0, &w.batch)); /* It is not stored yet. */
@@ -100,10 +94,8 @@ brief_gap_does_not_split_an_incident(void **state)
 	assert_int_equal(w.outbox.incidents.n, 0);
 }
 
-static void
-backlog_is_delivered_in_order(void **state)
+TEST(backlog_is_delivered_in_order)
 {
-	UNUSED(state);
 	add(PROBLEM_CIRCUIT_OPEN);
 	for (size_t i = 1; i <= 5; i++) {
 		w.problems.n = i % 2;
@@ -112,12 +104,10 @@ backlog_is_delivered_in_order(void **state)
 	EXPECT_AFTER(0, "+1-1+1-1+1");
 }
 
-static void
-new_leader_ends_an_incident_only_with_evidence(void **state)
+TEST(new_leader_ends_an_incident_only_with_evidence)
 {
 	struct value rows;
 
-	UNUSED(state);
 	add(PROBLEM_METRICS_LOST);
 	EXPECT_AFTER(1, "+1");
 	rows = w.stored;
@@ -132,10 +122,8 @@ new_leader_ends_an_incident_only_with_evidence(void **state)
 	EXPECT_AFTER(1, "-1");
 }
 
-static void
-follower_reports_only_a_lasting_lack_of_a_leader(void **state)
+TEST(follower_reports_only_a_lasting_lack_of_a_leader)
 {
-	UNUSED(state);
 	w.input.is_leader = w.input.problems.complete = false;
 	add(PROBLEM_MEMBER_DOWN);
 	add(PROBLEM_NO_LEADER);
@@ -147,10 +135,8 @@ follower_reports_only_a_lasting_lack_of_a_leader(void **state)
 	assert_false(value_defined(w.stored));
 }
 
-static void
-restart_of_a_member_is_not_sent(void **state)
+TEST(restart_of_a_member_is_not_sent)
 {
-	UNUSED(state);
 	add(PROBLEM_MEMBER_DOWN);
 	EXPECT_AFTER(7, "");
 	w.problems.n = 0;
@@ -159,10 +145,8 @@ restart_of_a_member_is_not_sent(void **state)
 	EXPECT_AFTER(8, "+1");
 }
 
-static void
-storm_is_batched_and_leaves_room_for_critical_problems(void **state)
+TEST(storm_is_batched_and_leaves_room_for_critical_problems)
 {
-	UNUSED(state);
 	for (int i = 0; i < 1000; i++)
 		add(PROBLEM_METRICS_LOST);
 	EXPECT_AFTER(1, "+50+50+50+50+50+50+50+50");
@@ -176,10 +160,8 @@ storm_is_batched_and_leaves_room_for_critical_problems(void **state)
 	assert_false(w.outbox.overflow);
 }
 
-static void
-storm_of_one_namespace_leaves_room_for_another(void **state)
+TEST(storm_of_one_namespace_leaves_room_for_another)
 {
-	UNUSED(state);
 	for (int i = 0; i < 1000; i++)
 		add(PROBLEM_CIRCUIT_OPEN)->key = STR("eu/blog/circuit/c");
 	EXPECT_AFTER(1, "+50+50+50+50+50+50+50+25");
@@ -188,13 +170,11 @@ storm_of_one_namespace_leaves_room_for_another(void **state)
 	EXPECT_AFTER(1, "+1");
 }
 
-static void
-long_texts_fit_a_row(void **state)
+TEST(long_texts_fit_a_row)
 {
 	struct problem *p = add(PROBLEM_QUERY_FAILING);
 	struct buf bytes = { 0 };
 
-	UNUSED(state);
 	p->summary = p->cause = p->remedy = p->command = arena_printf(w.arena, "%2000d", 0);
 	p->id = arena_printf(w.arena, "%600d", 0);
 	p->key = str_from(p->id, STATE_KEY_TEXT_MAX);
@@ -205,15 +185,24 @@ long_texts_fit_a_row(void **state)
 	buf_fini(&bytes);
 }
 
-static void
-chat_text_cannot_mention_or_link(void **state)
+TEST(regional_receiver_learns_nothing_about_other_regions)
+{
+	struct problem *p = add(PROBLEM_ACTUATOR_MISSING);
+
+	w.receiver.region = p->region = STR("eu");
+	p->cause_region = STR("us");
+	p->public_cause = "public";
+	EXPECT_AFTER(1, "+1");
+	assert_true(str_eq_c(w.outbox.incidents.items[0]->problem.cause, "public"));
+}
+
+TEST(chat_text_cannot_mention_or_link)
 {
 	static const char *const expected[] = {
 		[MESSAGE_JSON] = "Cause: < !here> @ all root@1 [a] (b) 1 < 2 & x\\n",
 		[MESSAGE_SLACK] = "Cause: &lt;!here&gt; @ all root@1 [a] (b) 1 &lt; 2 &amp; x\\n",
 	};
 
-	UNUSED(state);
 	add(PROBLEM_CIRCUIT_OPEN)->cause = "<!here> @all root@1 [a](b) 1 < 2 &\nx";
 	pass(1);
 	store();
@@ -226,38 +215,4 @@ chat_text_cannot_mention_or_link(void **state)
 		assert_non_null(strstr(buf_cstr(&out), expected[format]));
 		buf_fini(&out);
 	}
-}
-
-static void
-regional_receiver_learns_nothing_about_other_regions(void **state)
-{
-	struct problem *p = add(PROBLEM_ACTUATOR_MISSING);
-
-	UNUSED(state);
-	w.receiver.region = p->region = STR("eu");
-	p->cause_region = STR("us");
-	p->public_cause = "public";
-	EXPECT_AFTER(1, "+1");
-	assert_true(str_eq_c(w.outbox.incidents.items[0]->problem.cause, "public"));
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(brief_gap_does_not_split_an_incident),
-		TEST(backlog_is_delivered_in_order),
-		TEST(new_leader_ends_an_incident_only_with_evidence),
-		TEST(follower_reports_only_a_lasting_lack_of_a_leader),
-		TEST(restart_of_a_member_is_not_sent),
-		TEST(storm_is_batched_and_leaves_room_for_critical_problems),
-		TEST(storm_of_one_namespace_leaves_room_for_another),
-		TEST(long_texts_fit_a_row),
-		TEST(regional_receiver_learns_nothing_about_other_regions),
-		TEST(chat_text_cannot_mention_or_link),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

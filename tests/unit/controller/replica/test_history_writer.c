@@ -57,6 +57,8 @@ end(void **state)
 	return member_close(state);
 }
 
+TEST_FIXTURE(begin, end);
+
 static void
 start(void)
 {
@@ -108,10 +110,8 @@ list_reasons(const char *args)
 
 /* Local history */
 
-static void
-applied_decisions_are_listed(void **state)
+TEST(applied_decisions_are_listed)
 {
-	UNUSED(state);
 	start();
 	decide(WEB, 10, 2, "");
 	decide(FAR, 10, 3, "");
@@ -130,14 +130,12 @@ applied_decisions_are_listed(void **state)
 	expect_outcome(ERR_INVAL, "cursor");
 }
 
-static void
-decision_is_stored_with_its_inputs(void **state)
+TEST(decision_is_stored_with_its_inputs)
 {
 	struct row_history_entry entry;
 	struct row_target was;
 	struct row_recorded_inputs tape;
 
-	UNUSED(state);
 	start();
 	decide(WEB, 10, 2, "");
 	decide(WEB, 20, 3, ",\"recorded_inputs\":[{\"program\":\"1.2.3\"}]");
@@ -156,10 +154,8 @@ decision_is_stored_with_its_inputs(void **state)
 }
 
 /* This happens after an upgrade or a crash of the host. */
-static void
-open_copies_missing_decisions(void **state)
+TEST(open_copies_missing_decisions)
 {
-	UNUSED(state);
 	decide(WEB, 10, 2, "");
 	start();
 	decide(WEB, 20, 3, "");
@@ -173,13 +169,11 @@ open_copies_missing_decisions(void **state)
 }
 
 /* Compressing a backlog could outlast the shutdown deadline. */
-static void
-close_leaves_pending_blobs_to_the_next_start(void **state)
+TEST(close_leaves_pending_blobs_to_the_next_start)
 {
 	const char *digest = upload(m.f, 'a', 1000);
 	const char *path = arena_printf(m.f->arena, "%s/history/named/%s", dir, digest);
 
-	UNUSED(state);
 	push(m.f, "eu", 'a', true);
 	start();
 	does(m.f, STATE_DECIDE, json(m.f, "{\"rows\":[{\"kind\":\"target\",\"key\":\"" WEB "\","
@@ -194,10 +188,8 @@ close_leaves_pending_blobs_to_the_next_start(void **state)
 	assert_int_equal(access(path, F_OK), 0);
 }
 
-static void
-gap_produces_a_note(void **state)
+TEST(gap_produces_a_note)
 {
-	UNUSED(state);
 	start();
 	decide(WEB, 10, 2, "");
 	assert_string_equal(list_reasons(" "), "r2 ");
@@ -210,8 +202,7 @@ gap_produces_a_note(void **state)
 }
 
 /* Checkpoints are stored between decisions, but are listed only on request. */
-static void
-checkpoints_are_stored_in_order(void **state)
+TEST(checkpoints_are_stored_in_order)
 {
 	const struct history_query query = { .region = STR("eu") };
 	struct history_reader *reader;
@@ -219,7 +210,6 @@ checkpoints_are_stored_in_order(void **state)
 	struct value body;
 	struct row_checkpoint minute;
 
-	UNUSED(state);
 	start();
 	decide(WEB, 10, 2, "");
 	does(m.f, STATE_DECIDE,
@@ -251,12 +241,10 @@ checkpoints_are_stored_in_order(void **state)
 	assert_int_equal(m.response.result.len, 3);
 }
 
-static void
-unreferenced_blob_is_not_served(void **state)
+TEST(unreferenced_blob_is_not_served)
 {
 	char digest[SHA256_HEX_SIZE];
 
-	UNUSED(state);
 	start();
 	decide(WEB, 10, 2, "");
 	sha256_hex("secret", 6, digest);
@@ -269,10 +257,8 @@ unreferenced_blob_is_not_served(void **state)
 	expect_outcome(ERR_NOTFOUND, "no retained decision");
 }
 
-static void
-disabled_history_is_an_error(void **state)
+TEST(disabled_history_is_an_error)
 {
-	UNUSED(state);
 	config.history_retention_mib = 0;
 	m.replica.history = history_writer_open(&m.rt, m.f->state);
 	decide(WEB, 10, 2, "");
@@ -300,10 +286,8 @@ peer_responds(const char *expected, const struct wire_field *fields,
 #define RESPONSE(...) \
 	WIRE_FIELDS(forwarded, .code = value_string_c("OK"), __VA_ARGS__)
 
-static void
-incomplete_history_is_proxied(void **state)
+TEST(incomplete_history_is_proxied)
 {
-	UNUSED(state);
 	start();
 	decide(WEB, 10, 2, "");
 	has_peer = true;
@@ -328,10 +312,8 @@ incomplete_history_is_proxied(void **state)
 	assert_int_equal(m.response.next.len, 0);
 }
 
-static void
-most_complete_member_responds_itself(void **state)
+TEST(most_complete_member_responds_itself)
 {
-	UNUSED(state);
 	start();
 	decide(WEB, 10, 2, "");
 	has_peer = true;
@@ -343,10 +325,8 @@ most_complete_member_responds_itself(void **state)
 	assert_int_equal(m.response.result.len, 1);
 }
 
-static void
-missing_blob_is_proxied(void **state)
+TEST(missing_blob_is_proxied)
 {
-	UNUSED(state);
 	start();
 	has_peer = true;
 	m.leader = 2;
@@ -358,25 +338,4 @@ missing_blob_is_proxied(void **state)
 	peer_responds("named", RESPONSE(.result = value_int(6)), "bundle");
 	expect_outcome(OK, NULL);
 	assert_int_equal(m.response.result.i, 6);
-}
-
-int
-main(void)
-{
-#define T(name) cmocka_unit_test_setup_teardown(name, begin, end)
-	const struct CMUnitTest tests[] = {
-		T(applied_decisions_are_listed),
-		T(decision_is_stored_with_its_inputs),
-		T(open_copies_missing_decisions),
-		T(close_leaves_pending_blobs_to_the_next_start),
-		T(gap_produces_a_note),
-		T(checkpoints_are_stored_in_order),
-		T(unreferenced_blob_is_not_served),
-		T(disabled_history_is_an_error),
-		T(incomplete_history_is_proxied),
-		T(most_complete_member_responds_itself),
-		T(missing_blob_is_proxied),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

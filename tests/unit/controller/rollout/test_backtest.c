@@ -118,6 +118,8 @@ end(void **state)
 	return member_close(state);
 }
 
+TEST_FIXTURE(begin, end);
+
 static struct row_rollout
 rollout(void)
 {
@@ -153,12 +155,10 @@ backtest(const char *replicas)
 	return backtest_against("input.metrics.request_rate", replicas);
 }
 
-static void
-halving_version_is_stopped(void **state)
+TEST(halving_version_is_stopped)
 {
 	struct row_rollout stopped;
 
-	UNUSED(state);
 	store_traffic(PAST_S);
 	stopped = backtest("input.metrics.request_rate / 2");
 	assert_int_equal(stopped.phase, ROW_STOPPED);
@@ -168,13 +168,11 @@ halving_version_is_stopped(void **state)
 	assert_int_equal(active(), 1);
 }
 
-static void
-equivalent_version_advances_to_shadow(void **state)
+TEST(equivalent_version_advances_to_shadow)
 {
 	struct row_rollout going;
 	struct row_rollout_step passed;
 
-	UNUSED(state);
 	store_traffic(PAST_S);
 	going = backtest("input.metrics.request_rate + 0");
 	assert_int_equal(going.phase, ROW_IN_PROGRESS);
@@ -186,12 +184,10 @@ equivalent_version_advances_to_shadow(void **state)
 }
 
 /* This happens when both versions are so slow that few ticks fit. */
-static void
-failure_with_few_ticks_stops_the_rollout(void **state)
+TEST(failure_with_few_ticks_stops_the_rollout)
 {
 	struct row_rollout stopped;
 
-	UNUSED(state);
 	store_traffic(2 * WINDOW_INTERVAL_S);
 	stopped = backtest("input.metrics.request_rate / 0");
 	assert_int_equal(stopped.phase, ROW_STOPPED);
@@ -199,52 +195,40 @@ failure_with_few_ticks_stops_the_rollout(void **state)
 	assert_true(str_starts_with(stopped.reason, STR("it fails for ")));
 }
 
-static void
-success_with_few_ticks_advances(void **state)
+TEST(success_with_few_ticks_advances)
 {
-	UNUSED(state);
 	store_traffic(2 * WINDOW_INTERVAL_S);
 	assert_int_equal(backtest("20").step, ROW_STEP_SHADOW);
 }
 
-static void
-running_out_of_time_advances(void **state)
+TEST(running_out_of_time_advances)
 {
-	UNUSED(state);
 	store_traffic(PAST_S);
 	life_s = 1;
 	assert_int_equal(backtest("input.metrics.request_rate / 2").step,
 	    ROW_STEP_SHADOW);
 }
 
-static void
-broken_active_version_does_not_block(void **state)
+TEST(broken_active_version_does_not_block)
 {
-	UNUSED(state);
 	store_traffic(PAST_S);
 	assert_int_equal(backtest_against("1 +", "1").step, ROW_STEP_SHADOW);
 }
 
-static void
-backtest_without_history_advances(void **state)
+TEST(backtest_without_history_advances)
 {
-	UNUSED(state);
 	assert_int_equal(backtest("1").step, ROW_STEP_SHADOW);
 }
 
-static void
-backtest_without_history_waits_if_it_is_the_only_step(void **state)
+TEST(backtest_without_history_waits_if_it_is_the_only_step)
 {
-	UNUSED(state);
 	rules = "\"shadow\":0,\"canary\":0";
 	assert_int_equal(backtest("1").phase, ROW_WAITING);
 	assert_int_equal(rollout().verdict, ROW_VERDICT_INCONCLUSIVE);
 }
 
-static void
-follower_runs_no_backtest(void **state)
+TEST(follower_runs_no_backtest)
 {
-	UNUSED(state);
 	push_version("2");
 	push_version("1");
 	m.is_leader = false;
@@ -252,8 +236,7 @@ follower_runs_no_backtest(void **state)
 	assert_int_equal(m.n_jobs, 0);
 }
 
-static void
-large_evidence_is_shortened_to_fit_a_command(void **state)
+TEST(large_evidence_is_shortened_to_fit_a_command)
 {
 	struct state_command commands[ROLLOUT_COMMANDS_MAX];
 	struct rollout_judgment judgment = { .verdict = ROW_VERDICT_PENDING };
@@ -262,7 +245,6 @@ large_evidence_is_shortened_to_fit_a_command(void **state)
 	struct args_record_comparison args;
 	struct value rows[10];
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(rows); i++)
 		rows[i] = value_string_c(arena_printf(arena, "%*s", STATE_ARGS_MAX / 10, ""));
 	judgment.comparison = ROW_WRITE(arena, rollout_comparison, .seconds = value_int(7),
@@ -275,25 +257,4 @@ large_evidence_is_shortened_to_fit_a_command(void **state)
 	assert_int_equal(stored.outcomes.len, 5);
 	assert_true(value_defined(stored.checkpoint));
 	arena_free(arena);
-}
-
-int
-main(void)
-{
-#define T(test) cmocka_unit_test_setup_teardown(test, begin, end)
-	const struct CMUnitTest tests[] = {
-		T(halving_version_is_stopped),
-		T(equivalent_version_advances_to_shadow),
-		T(failure_with_few_ticks_stops_the_rollout),
-		T(success_with_few_ticks_advances),
-		T(running_out_of_time_advances),
-		T(broken_active_version_does_not_block),
-		T(backtest_without_history_advances),
-		T(backtest_without_history_waits_if_it_is_the_only_step),
-		T(follower_runs_no_backtest),
-		T(large_evidence_is_shortened_to_fit_a_command),
-	};
-#undef T
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -55,6 +55,8 @@ open_all(void **state)
 	return 0;
 }
 
+TEST_FIXTURE(open_all, member_close);
+
 static void
 become_follower(void)
 {
@@ -84,10 +86,8 @@ leader_responds(const char *code, const char *text, uint64_t revision)
 
 /* Local commands and reads */
 
-static void
-local_command_runs_on_a_follower(void **state)
+TEST(local_command_runs_on_a_follower)
 {
-	UNUSED(state);
 	become_follower();
 	send_command("{\"cmd\":\"question\"}", STR(""));
 	expect_outcome(OK, NULL);
@@ -96,12 +96,10 @@ local_command_runs_on_a_follower(void **state)
 }
 
 /* The read waits for the leader's revision. */
-static void
-follower_read_waits_for_the_read_index(void **state)
+TEST(follower_read_waits_for_the_read_index)
 {
 	struct wire_message sent;
 
-	UNUSED(state);
 	become_follower();
 	send_command("{\"cmd\":\"look\"}", STR(""));
 	assert_int_equal(wire_decode(m.f->arena, m.sent, WIRE_CHANNEL_PEER,
@@ -116,10 +114,8 @@ follower_read_waits_for_the_read_index(void **state)
 }
 
 /* Entries that only add to the history keep the revision. */
-static void
-follower_read_waits_for_history_entries(void **state)
+TEST(follower_read_waits_for_history_entries)
 {
-	UNUSED(state);
 	become_follower();
 	send_command("{\"cmd\":\"look\"}", STR(""));
 	leader_responds("OK", NULL, m.replica.revision);
@@ -131,10 +127,8 @@ follower_read_waits_for_history_entries(void **state)
 
 /* Reads that arrive during a ReadIndex request share the next one, and never
  * use the earlier result. */
-static void
-reads_are_batched(void **state)
+TEST(reads_are_batched)
 {
-	UNUSED(state);
 	become_follower();
 	m.replica.revision = 88;
 	m.replica.index = 6;
@@ -154,10 +148,8 @@ reads_are_batched(void **state)
 }
 
 /* Without a leader, only a stale read succeeds. */
-static void
-partitioned_member_serves_only_stale_reads(void **state)
+TEST(partitioned_member_serves_only_stale_reads)
 {
-	UNUSED(state);
 	m.is_leader = false;
 	m.leader = 0;
 	send_command("{\"cmd\":\"look\"}", STR(""));
@@ -168,30 +160,24 @@ partitioned_member_serves_only_stale_reads(void **state)
 }
 
 /* The first page was already linearizable. */
-static void
-only_the_first_page_asks_the_leader(void **state)
+TEST(only_the_first_page_asks_the_leader)
 {
-	UNUSED(state);
 	become_follower();
 	send_command("{\"cmd\":\"look\",\"args\":{\"cursor\":\"00\"}}", STR(""));
 	expect_outcome(OK, NULL);
 	assert_int_equal(m.sent.len, 0);
 }
 
-static void
-an_unknown_command_is_named(void **state)
+TEST(an_unknown_command_is_named)
 {
-	UNUSED(state);
 	send_command("{\"cmd\":\"chnage\"}", STR(""));
 	expect_outcome(ERR_INVAL, "unknown command chnage");
 	send_command("{}", STR(""));
 	expect_outcome(ERR_INVAL, "unknown command");
 }
 
-static void
-response_frees_the_handler_data(void **state)
+TEST(response_frees_the_handler_data)
 {
-	UNUSED(state);
 	send_command(CHANGE, STR(""));
 	expect_outcome(OK, NULL);
 	assert_true(value_eq(m.response.result, value_int(5)));
@@ -200,12 +186,10 @@ response_frees_the_handler_data(void **state)
 
 /* Forwarding */
 
-static void
-follower_forwards_with_the_principal(void **state)
+TEST(follower_forwards_with_the_principal)
 {
 	struct wire_message sent;
 
-	UNUSED(state);
 	become_follower();
 	send_command(CHANGE, STR("bytes"));
 	assert_int_equal(tries, 0);
@@ -222,10 +206,8 @@ follower_forwards_with_the_principal(void **state)
 }
 
 /* A client can read its own write on the follower. */
-static void
-follower_responds_after_applying_the_write(void **state)
+TEST(follower_responds_after_applying_the_write)
 {
-	UNUSED(state);
 	become_follower();
 	send_command(CHANGE, STR(""));
 	leader_responds("OK", NULL, 88);
@@ -237,10 +219,8 @@ follower_responds_after_applying_the_write(void **state)
 	assert_true(value_eq(m.response.result, value_int(6)));
 }
 
-static void
-malformed_leader_response_is_an_error(void **state)
+TEST(malformed_leader_response_is_an_error)
 {
-	UNUSED(state);
 	become_follower();
 	send_command(CHANGE, STR(""));
 	m.sent_done(OK, (const unsigned char *)"?", 1, m.sent_data);
@@ -266,12 +246,10 @@ logged(void)
 	return c;
 }
 
-static void
-denied_write_is_audited(void **state)
+TEST(denied_write_is_audited)
 {
 	struct state_command c;
 
-	UNUSED(state);
 	m.rbac_enforced = true;
 	send_command(CHANGE, STR(""));
 	expect_outcome(ERR_DENIED,
@@ -287,12 +265,10 @@ denied_write_is_audited(void **state)
 	log_apply_all();
 }
 
-static void
-denial_is_audited_whatever_its_length(void **state)
+TEST(denial_is_audited_whatever_its_length)
 {
 	struct buf key = { 0 };
 
-	UNUSED(state);
 	m.rbac_enforced = true;
 	buf_add_c(&key, "x"); /* so that the limit falls inside a character */
 	while (key.len < STATE_ARGS_MAX)
@@ -306,10 +282,8 @@ denial_is_audited_whatever_its_length(void **state)
 }
 
 /* Repeated denials must not flood the audit log. */
-static void
-audit_of_denials_is_rate_limited(void **state)
+TEST(audit_of_denials_is_rate_limited)
 {
-	UNUSED(state);
 	m.rbac_enforced = true;
 	for (int i = 0; i < 50; i++) {
 		send_command(CHANGE, STR(""));
@@ -320,12 +294,10 @@ audit_of_denials_is_rate_limited(void **state)
 }
 
 /* A follower may not have applied the latest grant or revocation. */
-static void
-writes_are_authorized_on_the_leader(void **state)
+TEST(writes_are_authorized_on_the_leader)
 {
 	struct wire_message sent;
 
-	UNUSED(state);
 	m.rbac_enforced = true;
 	become_follower();
 	send_command(CHANGE, STR(""));
@@ -339,10 +311,8 @@ writes_are_authorized_on_the_leader(void **state)
 
 /* Retries */
 
-static void
-request_is_retried_until_a_leader_exists(void **state)
+TEST(request_is_retried_until_a_leader_exists)
 {
-	UNUSED(state);
 	m.is_leader = false;
 	m.leader = 0;
 	send_command(CHANGE, STR(""));
@@ -358,10 +328,8 @@ request_is_retried_until_a_leader_exists(void **state)
 	assert_false(is_armed());
 }
 
-static void
-retry_frees_the_previous_attempt(void **state)
+TEST(retry_frees_the_previous_attempt)
 {
-	UNUSED(state);
 	outcome = ERR_NOTLEADER; /* leadership is lost while the handler runs */
 	send_command(CHANGE, STR(""));
 	assert_int_equal(m.response.n, 0);
@@ -373,12 +341,10 @@ retry_frees_the_previous_attempt(void **state)
 	assert_int_equal(freed, 2);
 }
 
-static void
-timeout_is_retried_with_the_same_sequence_number(void **state)
+TEST(timeout_is_retried_with_the_same_sequence_number)
 {
 	struct str first;
 
-	UNUSED(state);
 	become_follower();
 	send_command(CHANGE, STR(""));
 	first = m.sent;
@@ -392,20 +358,16 @@ timeout_is_retried_with_the_same_sequence_number(void **state)
 	expect_outcome(OK, NULL);
 }
 
-static void
-timeout_without_sequence_number_is_final(void **state)
+TEST(timeout_without_sequence_number_is_final)
 {
-	UNUSED(state);
 	become_follower();
 	send_command("{\"cmd\":\"change\"}", STR(""));
 	m.sent_done(ERR_TIMEOUT, NULL, 0, m.sent_data);
 	expect_outcome(ERR_TIMEOUT, NULL);
 }
 
-static void
-shutdown_preserves_an_unknown_outcome(void **state)
+TEST(shutdown_preserves_an_unknown_outcome)
 {
-	UNUSED(state);
 	outcome = ERR_TIMEOUT;
 	send_command(CHANGE, STR(""));
 	m.rt.stopping = true;
@@ -415,22 +377,18 @@ shutdown_preserves_an_unknown_outcome(void **state)
 	expect_outcome(ERR_NOLEADER, "shutting down; nothing was changed");
 }
 
-static void
-a_client_with_no_time_left_is_answered_at_once(void **state)
+TEST(a_client_with_no_time_left_is_answered_at_once)
 {
-	UNUSED(state);
 	m.is_leader = false;
 	m.leader = 0;
 	send_command("{\"cmd\":\"change\",\"timeout_ms\":100}", STR(""));
 	expect_outcome(ERR_NOLEADER, NULL);
 }
 
-static void
-canceled_request_is_not_retried(void **state)
+TEST(canceled_request_is_not_retried)
 {
 	struct request *request;
 
-	UNUSED(state);
 	outcome = ERR_NOLEADER;
 	request = send_command(CHANGE, STR(""));
 	request->forwarding.canceled = true; /* as if its session had closed */
@@ -482,35 +440,29 @@ peer_sends(const char *command)
 	return peer_sends_as(command, "admin");
 }
 
-static void
-forwarded_request_is_authorized(void **state)
+TEST(forwarded_request_is_authorized)
 {
 	struct value args = json(m.f, "{\"principal\":\"1000@2\",\"region\":\"*\","
 	    "\"role\":\"author\"}");
 
-	UNUSED(state);
 	assert_text(peer_sends_as("change", "granted"), "code", "DENIED");
 	log_apply_all();
 	does(m.f, STATE_GRANT_ROLE, args);
 	assert_text(peer_sends_as("change", "granted"), "code", "OK");
 }
 
-static void
-the_leader_answers_other_members(void **state)
+TEST(the_leader_answers_other_members)
 {
 	struct value reply = peer_sends("change");
 
-	UNUSED(state);
 	assert_text(reply, "code", "OK");
 	assert_int_equal(wire_u64_or(reply, "result", 0), 5);
 	assert_int_equal(wire_u64_or(reply, "revision", 0), 9);
 	assert_text(peer_sends("nothing"), "text", "unknown command nothing");
 }
 
-static void
-forwarded_request_is_not_forwarded_again(void **state)
+TEST(forwarded_request_is_not_forwarded_again)
 {
-	UNUSED(state);
 	become_follower();
 	assert_text(peer_sends("change"), "code", "NOTLEADER");
 	assert_int_equal(m.sent.len, 0);
@@ -518,66 +470,23 @@ forwarded_request_is_not_forwarded_again(void **state)
 }
 
 /* Peers must not start commands that can stream. */
-static void
-peer_cannot_run_client_commands(void **state)
+TEST(peer_cannot_run_client_commands)
 {
-	UNUSED(state);
 	assert_text(peer_sends("question"), "code", "DENIED");
 	assert_text(peer_sends("look"), "code", "DENIED");
 	assert_text(peer_sends("health"), "code", "OK");
 }
 
-static void
-unexpected_peer_message_is_an_error(void **state)
+TEST(unexpected_peer_message_is_an_error)
 {
 	struct buf answer = { 0 };
 	const struct wire_field fields[] = { { "code", value_string_c("OK") },
 		{ NULL, VALUE_UNDEF } };
 
-	UNUSED(state);
 	assert_text(peer_sends_bytes("?", 1), "code", "VERSION");
 	assert_int_equal(wire_encode_fields(WIRE_FORWARDED, fields, STR(""),
 	    &answer, &m.f->diag), OK);
 	assert_text(peer_sends_bytes(answer.data, answer.len), "text",
 	    "unexpected forwarded message");
 	buf_fini(&answer);
-}
-
-#define WITH(test) \
-	cmocka_unit_test_setup_teardown(test, open_all, member_close)
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		WITH(local_command_runs_on_a_follower),
-		WITH(follower_read_waits_for_the_read_index),
-		WITH(follower_read_waits_for_history_entries),
-		WITH(reads_are_batched),
-		WITH(partitioned_member_serves_only_stale_reads),
-		WITH(only_the_first_page_asks_the_leader),
-		WITH(an_unknown_command_is_named),
-		WITH(response_frees_the_handler_data),
-		WITH(follower_forwards_with_the_principal),
-		WITH(follower_responds_after_applying_the_write),
-		WITH(malformed_leader_response_is_an_error),
-		WITH(denied_write_is_audited),
-		WITH(denial_is_audited_whatever_its_length),
-		WITH(audit_of_denials_is_rate_limited),
-		WITH(writes_are_authorized_on_the_leader),
-		WITH(request_is_retried_until_a_leader_exists),
-		WITH(retry_frees_the_previous_attempt),
-		WITH(timeout_is_retried_with_the_same_sequence_number),
-		WITH(timeout_without_sequence_number_is_final),
-		WITH(shutdown_preserves_an_unknown_outcome),
-		WITH(a_client_with_no_time_left_is_answered_at_once),
-		WITH(canceled_request_is_not_retried),
-		WITH(forwarded_request_is_authorized),
-		WITH(the_leader_answers_other_members),
-		WITH(forwarded_request_is_not_forwarded_again),
-		WITH(peer_cannot_run_client_commands),
-		WITH(unexpected_peer_message_is_an_error),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

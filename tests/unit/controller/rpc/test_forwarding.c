@@ -13,12 +13,10 @@ static const struct forwarding_env leader = { .mono_ns = NOW_NS, .leader = 1,
 	.is_leader = true };
 static const struct forwarding_env leaderless = { .mono_ns = NOW_NS };
 
-static void
-local_command_runs_on_any_member(void **state)
+TEST(local_command_runs_on_any_member)
 {
 	struct forwarding local = command;
 
-	UNUSED(state);
 	local.for_leader = false;
 	assert_int_equal(forwarding_next_step(&local, &follower),
 	    FORWARDING_RUN);
@@ -28,10 +26,8 @@ local_command_runs_on_any_member(void **state)
 	    FORWARDING_RUN);
 }
 
-static void
-a_command_goes_to_the_leader(void **state)
+TEST(a_command_goes_to_the_leader)
 {
-	UNUSED(state);
 	assert_int_equal(forwarding_next_step(&command, &leader), FORWARDING_RUN);
 	assert_int_equal(forwarding_next_step(&command, &follower),
 	    FORWARDING_FORWARD);
@@ -40,12 +36,10 @@ a_command_goes_to_the_leader(void **state)
 }
 
 /* Otherwise two members that each take the other for the leader would loop. */
-static void
-command_is_forwarded_only_once(void **state)
+TEST(command_is_forwarded_only_once)
 {
 	struct forwarding sent = command;
 
-	UNUSED(state);
 	sent.forwarded = true;
 	assert_int_equal(forwarding_next_step(&sent, &leader), FORWARDING_RUN);
 	assert_int_equal(forwarding_next_step(&sent, &follower),
@@ -54,13 +48,11 @@ command_is_forwarded_only_once(void **state)
 	    FORWARDING_NO_LEADER);
 }
 
-static void
-shutdown_or_cancel_ends_the_request(void **state)
+TEST(shutdown_or_cancel_ends_the_request)
 {
 	struct forwarding canceled = command;
 	struct forwarding_env stopping = leader;
 
-	UNUSED(state);
 	canceled.canceled = true;
 	stopping.stopping = true;
 	assert_int_equal(forwarding_next_step(&canceled, &leader),
@@ -69,14 +61,12 @@ shutdown_or_cancel_ends_the_request(void **state)
 	    FORWARDING_STOPPING);
 }
 
-static void
-unproposed_command_is_retried_until_the_deadline(void **state)
+TEST(unproposed_command_is_retried_until_the_deadline)
 {
 	struct forwarding attempt = command;
 	struct forwarding_env now = leaderless;
 	unsigned tries = 0;
 
-	UNUSED(state);
 	attempt.idempotent = false; /* safe to retry, because nothing was proposed */
 	while (forwarding_should_retry(&attempt,
 	    tries % 2 == 0 ? ERR_NOLEADER : ERR_NOTLEADER, &now)) {
@@ -89,24 +79,20 @@ unproposed_command_is_retried_until_the_deadline(void **state)
 	    ERR_NOLEADER);
 }
 
-static void
-timeout_is_retried_only_if_idempotent(void **state)
+TEST(timeout_is_retried_only_if_idempotent)
 {
 	struct forwarding with = command, without = command;
 
-	UNUSED(state);
 	without.idempotent = false;
 	assert_true(forwarding_should_retry(&with, ERR_TIMEOUT, &follower));
 	assert_false(forwarding_should_retry(&without, ERR_TIMEOUT, &follower));
 }
 
-static void
-a_refusal_is_final(void **state)
+TEST(a_refusal_is_final)
 {
 	static const enum err codes[] = { ERR_REFUSED, ERR_INVAL, ERR_LIMIT,
 		ERR_BUSY, ERR_NOTFOUND, ERR_CANCELLED };
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(codes); i++) {
 		struct forwarding attempt = command;
 
@@ -117,12 +103,10 @@ a_refusal_is_final(void **state)
 }
 
 /* The first attempt may have committed, even if later ones found no leader. */
-static void
-timeout_is_not_reported_as_no_leader(void **state)
+TEST(timeout_is_not_reported_as_no_leader)
 {
 	struct forwarding attempt = command;
 
-	UNUSED(state);
 	assert_true(forwarding_should_retry(&attempt, ERR_TIMEOUT, &follower));
 	assert_true(forwarding_should_retry(&attempt, ERR_NOLEADER, &leaderless));
 	assert_int_equal(forwarding_final_code(&attempt, ERR_NOLEADER),
@@ -134,12 +118,10 @@ timeout_is_not_reported_as_no_leader(void **state)
 	assert_int_equal(forwarding_final_code(&attempt, ERR_REFUSED), ERR_REFUSED);
 }
 
-static void
-forwarded_request_is_not_retried_here(void **state)
+TEST(forwarded_request_is_not_retried_here)
 {
 	struct forwarding sent = command;
 
-	UNUSED(state);
 	sent.forwarded = true;
 	assert_false(forwarding_should_retry(&sent, ERR_NOTLEADER, &follower));
 	assert_int_equal(forwarding_final_code(&sent, ERR_NOTLEADER),
@@ -148,39 +130,13 @@ forwarded_request_is_not_retried_here(void **state)
 	assert_int_equal(forwarding_final_code(&sent, ERR_NOTLEADER), ERR_TIMEOUT);
 }
 
-static void
-no_retry_after_cancel_or_shutdown(void **state)
+TEST(no_retry_after_cancel_or_shutdown)
 {
 	struct forwarding canceled = command, attempt = command;
 	struct forwarding_env stopping = follower;
 
-	UNUSED(state);
 	canceled.canceled = true;
 	stopping.stopping = true;
 	assert_false(forwarding_should_retry(&canceled, ERR_NOLEADER, &follower));
 	assert_false(forwarding_should_retry(&attempt, ERR_NOLEADER, &stopping));
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(local_command_runs_on_any_member),
-		cmocka_unit_test(a_command_goes_to_the_leader),
-		cmocka_unit_test(command_is_forwarded_only_once),
-		cmocka_unit_test(
-		    shutdown_or_cancel_ends_the_request),
-		cmocka_unit_test(
-		    unproposed_command_is_retried_until_the_deadline),
-		cmocka_unit_test(
-		    timeout_is_retried_only_if_idempotent),
-		cmocka_unit_test(a_refusal_is_final),
-		cmocka_unit_test(timeout_is_not_reported_as_no_leader),
-		cmocka_unit_test(
-		    forwarded_request_is_not_retried_here),
-		cmocka_unit_test(
-		    no_retry_after_cancel_or_shutdown),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,6 +3,8 @@
 #include "controller/notify/internal.h"
 #include "controller/rpc/rbac.h"
 
+TEST_FIXTURE(member_open_with_commands, member_close);
+
 /* An independent list of the required roles, so that changing one is deliberate. */
 static const struct role_commands {
 	enum row_role role;
@@ -98,8 +100,7 @@ check(struct fixture *f, const struct rpc_command *command, const char *who,
 		    e == OK ? "allowed" : f->diag.text);
 }
 
-static void
-each_command_needs_its_role(void **state)
+TEST(each_command_needs_its_role)
 {
 	struct fixture *f = *state;
 	const struct rpc_command *c;
@@ -131,8 +132,7 @@ each_command_needs_its_role(void **state)
 }
 
 /* An argument that the command does not use must not grant access. */
-static void
-only_the_scope_argument_selects_the_region(void **state)
+TEST(only_the_scope_argument_selects_the_region)
 {
 	struct fixture *f = *state;
 	const struct rpc_command *c;
@@ -148,8 +148,7 @@ only_the_scope_argument_selects_the_region(void **state)
 	}
 }
 
-static void
-the_error_names_the_role(void **state)
+TEST(the_error_names_the_role)
 {
 	struct fixture *f = *state;
 	const struct rpc_command *c = find_command("bundle push");
@@ -163,8 +162,7 @@ the_error_names_the_role(void **state)
 	    "author in region eu; ann is operator there");
 }
 
-static void
-revoke_removes_all_roles_of_a_principal(void **state)
+TEST(revoke_removes_all_roles_of_a_principal)
 {
 	struct fixture *f = *state;
 
@@ -178,8 +176,7 @@ revoke_removes_all_roles_of_a_principal(void **state)
 	    json(f, "{\"principal\":\"ann\"}"))->code, ERR_NOTFOUND);
 }
 
-static void
-namespace_role_covers_only_its_objects(void **state)
+TEST(namespace_role_covers_only_its_objects)
 {
 	static const struct {
 		const char *path;
@@ -206,8 +203,7 @@ namespace_role_covers_only_its_objects(void **state)
 	assert_null(rbac_highest_role(&m.replica, &ann));
 }
 
-static void
-socket_owner_is_always_admin(void **state)
+TEST(socket_owner_is_always_admin)
 {
 	struct fixture *f = *state;
 	struct rpc_principal principal = { .name = "root@1", .owner = true };
@@ -224,8 +220,7 @@ socket_owner_is_always_admin(void **state)
 }
 
 /* A later grant replaces the earlier role, even with a lower one. */
-static void
-the_last_grant_in_a_region_counts(void **state)
+TEST(the_last_grant_in_a_region_counts)
 {
 	struct fixture *f = *state;
 	struct value row;
@@ -239,8 +234,7 @@ the_last_grant_in_a_region_counts(void **state)
 	assert_false(value_defined(row_of(f, STATE_TABLE_GRANT, "ann/eu")));
 }
 
-static void
-principal_names_are_validated(void **state)
+TEST(principal_names_are_validated)
 {
 	static const struct {
 		const char *who;
@@ -251,26 +245,7 @@ principal_names_are_validated(void **state)
 		{ "ann@x", ERR_INVAL }, { "ann b", ERR_INVAL } };
 	struct diag diag;
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++)
 		assert_int_equal(state_principal_check(str_from_c(cases[i].who),
 		    &diag), cases[i].e);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		WITH_COMMANDS(each_command_needs_its_role),
-		WITH_COMMANDS(only_the_scope_argument_selects_the_region),
-		WITH_COMMANDS(the_error_names_the_role),
-		WITH_COMMANDS(revoke_removes_all_roles_of_a_principal),
-		WITH_COMMANDS(namespace_role_covers_only_its_objects),
-		WITH_COMMANDS(
-		    socket_owner_is_always_admin),
-		WITH_COMMANDS(the_last_grant_in_a_region_counts),
-		WITH_COMMANDS(principal_names_are_validated),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -37,6 +37,8 @@ teardown(void **state)
 	return certs_teardown(state);
 }
 
+TEST_FIXTURE(setup, teardown);
+
 static void
 on_reload(void *data)
 {
@@ -56,12 +58,10 @@ until_s(void)
 	return metric_value(rt.metrics, METRIC_CERTIFICATE_END, NULL, NULL);
 }
 
-static void
-without_credentials_there_is_no_expiry(void **state)
+TEST(without_credentials_there_is_no_expiry)
 {
 	struct arena *arena = arena_new();
 
-	UNUSED(state);
 	assert_int_equal(open_credentials(NULL), OK);
 	assert_null(rt.pki);
 	assert_false(value_defined(credentials_expiry(&rt, arena)));
@@ -69,8 +69,7 @@ without_credentials_there_is_no_expiry(void **state)
 	arena_free(arena);
 }
 
-static void
-certificate_of_another_identity_is_rejected(void **state)
+TEST(certificate_of_another_identity_is_rejected)
 {
 	struct diag diag = { 0 };
 
@@ -87,8 +86,7 @@ certificate_of_another_identity_is_rejected(void **state)
 	assert_non_null(strstr(diag.file, "none/ca.pem"));
 }
 
-static void
-rotated_certificate_is_reloaded(void **state)
+TEST(rotated_certificate_is_reloaded)
 {
 	int64_t end = clock_mono_ns() + 60 * NS_PER_S;
 	struct arena *arena = arena_new();
@@ -109,17 +107,4 @@ rotated_certificate_is_reloaded(void **state)
 	after = credentials_expiry(&rt, arena);
 	assert_false(value_eq(before, after));
 	arena_free(arena);
-}
-
-int
-main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-	const struct CMUnitTest tests[] = {
-		TEST(without_credentials_there_is_no_expiry),
-		TEST(certificate_of_another_identity_is_rejected),
-		TEST(rotated_certificate_is_reloaded),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -27,10 +27,8 @@ expect_response(http_bridge_done_fn *respond, enum err code, const char *input,
 	arena_free(arena);
 }
 
-static void
-response_has_exactly_one_item(void **state)
+TEST(response_has_exactly_one_item)
 {
-	UNUSED(state);
 	expect_response(desired_respond_keda, OK, "", "{" DECIDED "}", 200,
 	    "{\"desired\":12}\n");
 	expect_response(desired_respond_kubernetes, OK, "", "{" DECIDED "}", 200,
@@ -45,8 +43,7 @@ response_has_exactly_one_item(void **state)
 }
 
 /* The response must be an error, not 0 or a stale count. */
-static void
-missing_decision_is_an_error(void **state)
+TEST(missing_decision_is_an_error)
 {
 	static const char *const rows[] = {
 		"{" KEY ",\"desired\":2}",
@@ -54,7 +51,6 @@ missing_decision_is_an_error(void **state)
 		"{" DECIDED ",\"status\":{\"failure\":\"error\"}}",
 	};
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
 		expect_response(desired_respond_keda, OK, "", rows[i], 503,
 		    "{\"error\":\"");
@@ -68,10 +64,8 @@ missing_decision_is_an_error(void **state)
 	    409, "is in mode observe");
 }
 
-static void
-override_is_returned_without_a_policy(void **state)
+TEST(override_is_returned_without_a_policy)
 {
-	UNUSED(state);
 	expect_response(desired_respond_keda, OK, "",
 	    "{" KEY ",\"desired\":6,\"override\":{"
 	    "\"kind\":\"set\",\"replicas\":6,\"user\":\"ann\"},\"status\":{"
@@ -79,10 +73,8 @@ override_is_returned_without_a_policy(void **state)
 	    200, "{\"desired\":6}");
 }
 
-static void
-errors_map_to_http_statuses(void **state)
+TEST(errors_map_to_http_statuses)
 {
-	UNUSED(state);
 	expect_response(desired_respond_kubernetes, ERR_NOTFOUND, "no \"x\"",
 	    NULL, 404,
 	    "{\"kind\":\"Status\",\"apiVersion\":\"v1\",\"metadata\":{},"
@@ -120,12 +112,10 @@ expect_invalid(const char *selector, const char *text)
 	assert_non_null(strstr(diag.text, text));
 }
 
-static void
-selector_becomes_a_pattern(void **state)
+TEST(selector_becomes_a_pattern)
 {
 	struct arena *arena = arena_new();
 
-	UNUSED(state);
 	expect_pattern(arena, "region=eu,target=checkout", "eu/shop/*/checkout");
 	expect_pattern(arena, "kind=job,target==a", "*/shop/job/a");
 	expect_invalid("", "needs the label target");
@@ -141,8 +131,7 @@ selector_becomes_a_pattern(void **state)
 }
 
 /* Uses a message captured from KEDA, and its prefix without metadata. */
-static void
-scaled_object_ref_becomes_a_pattern(void **state)
+TEST(scaled_object_ref_becomes_a_pattern)
 {
 	static const char input[] = "\n\bcheckout\x12\x04shop\x1a\r\n\x06target"
 	    "\x12\x03web\x1a\f\n\x06region\x12\x02" "eu";
@@ -150,7 +139,6 @@ scaled_object_ref_becomes_a_pattern(void **state)
 	struct state_key key;
 	struct diag diag = { 0 };
 
-	UNUSED(state);
 	assert_int_equal(keda_parse_ref(str_from(input, sizeof(input) - 1),
 	    &key, &diag), OK);
 	assert_string_equal(desired_pattern(arena, &key), "eu/shop/*/web");
@@ -160,19 +148,4 @@ scaled_object_ref_becomes_a_pattern(void **state)
 	    ERR_INVAL);
 	assert_int_equal(keda_parse_ref(STR(""), &key, &diag), ERR_INVAL);
 	arena_free(arena);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(response_has_exactly_one_item),
-		cmocka_unit_test(missing_decision_is_an_error),
-		cmocka_unit_test(override_is_returned_without_a_policy),
-		cmocka_unit_test(errors_map_to_http_statuses),
-		cmocka_unit_test(selector_becomes_a_pattern),
-		cmocka_unit_test(scaled_object_ref_becomes_a_pattern),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

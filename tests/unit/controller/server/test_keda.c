@@ -85,8 +85,7 @@ open_all(void **state)
 	return 0;
 }
 
-#define WITH_SERVER(test) \
-	cmocka_unit_test_setup_teardown(test, open_all, member_close)
+TEST_FIXTURE(open_all, member_close);
 
 static void
 call_method(void (*handler)(struct grpc_call *call, struct str message),
@@ -119,10 +118,8 @@ set_replicas(unsigned replicas)
 	    "\"replicas\":%u}", replicas));
 }
 
-static void
-unary_call_has_one_response(void **state)
+TEST(unary_call_has_one_response)
 {
-	UNUSED(state);
 	put_target(m.f, KEY, 0, 20);
 	set_replicas(12);
 	call_method(keda_get_metric_spec, REFERENCE);
@@ -139,10 +136,8 @@ unary_call_has_one_response(void **state)
 	expect_message("\b\0", 2);
 }
 
-static void
-missing_value_is_an_error(void **state)
+TEST(missing_value_is_an_error)
 {
-	UNUSED(state);
 	put_target(m.f, KEY, 0, 20);
 	call_method(keda_get_metrics, METRICS);
 	expect_error(GRPC_UNAVAILABLE, "no policy decision for " KEY);
@@ -159,10 +154,8 @@ missing_value_is_an_error(void **state)
 	assert_int_equal(client.n_sent, 0);
 }
 
-static void
-stream_sends_only_changes(void **state)
+TEST(stream_sends_only_changes)
 {
-	UNUSED(state);
 	put_target(m.f, KEY, 0, 20);
 	set_replicas(0);
 	call_method(keda_stream_is_active, REFERENCE);
@@ -181,10 +174,8 @@ stream_sends_only_changes(void **state)
 	assert_null(m.timer);
 }
 
-static void
-unread_stream_is_closed(void **state)
+TEST(unread_stream_is_closed)
 {
-	UNUSED(state);
 	put_target(m.f, KEY, 0, 20);
 	set_replicas(0);
 	call_method(keda_stream_is_active, REFERENCE);
@@ -196,10 +187,8 @@ unread_stream_is_closed(void **state)
 }
 
 /* Cancels once during a stream and once during a read. */
-static void
-canceled_call_gets_no_response(void **state)
+TEST(canceled_call_gets_no_response)
 {
-	UNUSED(state);
 	put_target(m.f, KEY, 0, 20);
 	set_replicas(1);
 	call_method(keda_stream_is_active, REFERENCE);
@@ -215,10 +204,8 @@ canceled_call_gets_no_response(void **state)
 }
 
 /* Roles apply as they do over HTTP. */
-static void
-operator_needs_a_role_in_the_region(void **state)
+TEST(operator_needs_a_role_in_the_region)
 {
-	UNUSED(state);
 	put_target(m.f, KEY, 0, 20);
 	set_replicas(1);
 	caller = (struct http_principal){ .certified = true, .identity = {
@@ -238,19 +225,4 @@ operator_needs_a_role_in_the_region(void **state)
 	expect_error(GRPC_PERMISSION_DENIED, "ann has no role");
 	assert_null(m.timer);
 	caller = (struct http_principal){ 0 };
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		WITH_SERVER(unary_call_has_one_response),
-		WITH_SERVER(missing_value_is_an_error),
-		WITH_SERVER(stream_sends_only_changes),
-		WITH_SERVER(unread_stream_is_closed),
-		WITH_SERVER(canceled_call_gets_no_response),
-		WITH_SERVER(operator_needs_a_role_in_the_region),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

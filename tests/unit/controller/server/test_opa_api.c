@@ -54,8 +54,7 @@ __wrap_replica_open_view(const struct replica *replica, struct state_view **ret,
 
 /* A thread that waited for the lock with an older view would restore that
  * view's policy. */
-static void
-view_is_opened_under_the_lock(void **state)
+TEST(view_is_opened_under_the_lock)
 {
 	const struct rpc_principal principal = { .owner = true };
 	const struct opa_request request = { .method = STR("GET"),
@@ -67,7 +66,6 @@ view_is_opened_under_the_lock(void **state)
 	struct opa_api *api;
 	struct opa_response response = { 0 };
 
-	UNUSED(state);
 	f = fixture_new();
 	api = opa_api_new(&rt, NULL, NULL, NULL);
 	locks = 0;
@@ -79,14 +77,4 @@ view_is_opened_under_the_lock(void **state)
 	opa_api_close(api);
 	mem_free(api);
 	fixture_free(f);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(view_is_opened_under_the_lock),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -110,6 +110,8 @@ teardown(void **state)
 	return 0;
 }
 
+TEST_FIXTURE(setup, teardown);
+
 /* Runs for `seconds`, with three requests in each. */
 static void
 run_for(struct env *w, int seconds)
@@ -177,8 +179,7 @@ size_of(const char *path)
 	return st.st_size;
 }
 
-static void
-windows_are_restored_after_a_crash(void **state)
+TEST(windows_are_restored_after_a_crash)
 {
 	struct env *w = *state;
 
@@ -197,8 +198,7 @@ windows_are_restored_after_a_crash(void **state)
 }
 
 /* Otherwise the torn record would hide all later ones. */
-static void
-torn_record_is_truncated(void **state)
+TEST(torn_record_is_truncated)
 {
 	struct env *w = *state;
 	char path[BLOCK_PATH_MAX];
@@ -218,91 +218,8 @@ torn_record_is_truncated(void **state)
 	assert_int_equal(last_minute_requests(w), 180);
 }
 
-/* The newest data survives any quota. */
-static void
-quota_deletes_the_oldest_files(void **state)
-{
-	struct env *w = *state;
-	char path[BLOCK_PATH_MAX], first[BLOCK_PATH_MAX];
-	struct block_file *files;
-	uint64_t bytes = 0;
-	size_t n;
-
-	run_for(w, 590);
-	newest_file(w, first);
-	w->blocks->max_bytes = 2 * (uint64_t)size_of(first);
-	run_for(w, 3000);
-	newest_file(w, path);
-	assert_int_not_equal(access(first, F_OK), 0);
-	n = block_store_list_files(w->blocks, &files);
-	for (size_t i = 0; i < n; i++)
-		bytes += files[i].bytes;
-	mem_free(files);
-	assert_true(bytes <= w->blocks->max_bytes);
-	crash(w);
-	start(w);
-	assert_int_equal(last_minute_requests(w), 180);
-}
-
-static void
-minute_blocks_outlive_ten_second_blocks(void **state)
-{
-	struct env *w = *state;
-
-	run_for(w, 2 * 3600);
-	assert_int_equal(w->blocks->lost_until_s[0] + w->blocks->lost_until_s[1], 0);
-	w->blocks->max_bytes = w->blocks->bytes;
-	run_for(w, 1800);
-	assert_in_range(block_store_missing_s(w->blocks, BLOCK_MINUTE_S, START_S, wall_s), 0, 150);
-	assert_in_range(block_store_missing_s(w->blocks, WINDOW_INTERVAL_S, START_S, wall_s),
-	    1800, 3600);
-	assert_true(w->blocks->lost_until_s[0] > wall_s);
-	assert_int_equal(w->blocks->lost_until_s[1], 0);
-	assert_true(limit_was_reached(LIMIT_ID_FINE_METRICS));
-	w->blocks->max_bytes /= 4;
-	run_for(w, 20);
-	assert_true(w->blocks->lost_until_s[1] > wall_s);
-	assert_true(limit_was_reached(LIMIT_ID_METRICS));
-}
-
-static void
-count_requests(void *data, const struct block_span *span, struct str key,
-    const struct metric_sums *sums, const struct hist_cells *latency)
-{
-	UNUSED(span);
-	UNUSED(key);
-	UNUSED(latency);
-	*(uint64_t *)data += sums->requests;
-}
-
-static void
-minute_blocks_are_compressed(void **state)
-{
-	struct env *w = *state;
-	struct buf records = { 0 };
-	char path[BLOCK_PATH_MAX];
-	uint64_t n = 0;
-	size_t size;
-
-	w->n_others = 199;
-	run_for(w, 190);
-	block_file_path(w->blocks, BLOCK_MINUTE_S, START_S - START_S % (6 * 3600), path);
-	assert_int_equal(block_store_read(w->blocks, BLOCK_MINUTE_S, 0, 0, &records), 0);
-	assert_in_range(size_of(path), 1, records.len / 2);
-	size = records.len / 2;
-	/* A torn record is left out. */
-	assert_int_equal(truncate(path, size_of(path) - 5), 0);
-	buf_clear(&records);
-	assert_int_equal(block_store_read(w->blocks, BLOCK_MINUTE_S, 0, 0, &records), 0);
-	assert_int_equal(records.len, size);
-	assert_int_equal(metric_block_visit(buf_str(&records), count_requests, &n, NULL), OK);
-	assert_int_equal(n, 200 * 180);
-	buf_fini(&records);
-}
-
 /* Reads return whole records, in order and once each. */
-static void
-blocks_are_read_by_width(void **state)
+TEST(blocks_are_read_by_width)
 {
 	static const unsigned widths[] = { WINDOW_INTERVAL_S, BLOCK_MINUTE_S };
 	struct env *w = *state;
@@ -349,19 +266,81 @@ blocks_are_read_by_width(void **state)
 	    30);
 }
 
-#define CASE(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
-
-int
-main(void)
+/* The newest data survives any quota. */
+TEST(quota_deletes_the_oldest_files)
 {
-	const struct CMUnitTest tests[] = {
-		CASE(windows_are_restored_after_a_crash),
-		CASE(torn_record_is_truncated),
-		CASE(blocks_are_read_by_width),
-		CASE(quota_deletes_the_oldest_files),
-		CASE(minute_blocks_outlive_ten_second_blocks),
-		CASE(minute_blocks_are_compressed),
-	};
+	struct env *w = *state;
+	char path[BLOCK_PATH_MAX], first[BLOCK_PATH_MAX];
+	struct block_file *files;
+	uint64_t bytes = 0;
+	size_t n;
 
-	return cmocka_run_group_tests(tests, NULL, NULL);
+	run_for(w, 590);
+	newest_file(w, first);
+	w->blocks->max_bytes = 2 * (uint64_t)size_of(first);
+	run_for(w, 3000);
+	newest_file(w, path);
+	assert_int_not_equal(access(first, F_OK), 0);
+	n = block_store_list_files(w->blocks, &files);
+	for (size_t i = 0; i < n; i++)
+		bytes += files[i].bytes;
+	mem_free(files);
+	assert_true(bytes <= w->blocks->max_bytes);
+	crash(w);
+	start(w);
+	assert_int_equal(last_minute_requests(w), 180);
+}
+
+TEST(minute_blocks_outlive_ten_second_blocks)
+{
+	struct env *w = *state;
+
+	run_for(w, 2 * 3600);
+	assert_int_equal(w->blocks->lost_until_s[0] + w->blocks->lost_until_s[1], 0);
+	w->blocks->max_bytes = w->blocks->bytes;
+	run_for(w, 1800);
+	assert_in_range(block_store_missing_s(w->blocks, BLOCK_MINUTE_S, START_S, wall_s), 0, 150);
+	assert_in_range(block_store_missing_s(w->blocks, WINDOW_INTERVAL_S, START_S, wall_s),
+	    1800, 3600);
+	assert_true(w->blocks->lost_until_s[0] > wall_s);
+	assert_int_equal(w->blocks->lost_until_s[1], 0);
+	assert_true(limit_was_reached(LIMIT_ID_FINE_METRICS));
+	w->blocks->max_bytes /= 4;
+	run_for(w, 20);
+	assert_true(w->blocks->lost_until_s[1] > wall_s);
+	assert_true(limit_was_reached(LIMIT_ID_METRICS));
+}
+
+static void
+count_requests(void *data, const struct block_span *span, struct str key,
+    const struct metric_sums *sums, const struct hist_cells *latency)
+{
+	UNUSED(span);
+	UNUSED(key);
+	UNUSED(latency);
+	*(uint64_t *)data += sums->requests;
+}
+
+TEST(minute_blocks_are_compressed)
+{
+	struct env *w = *state;
+	struct buf records = { 0 };
+	char path[BLOCK_PATH_MAX];
+	uint64_t n = 0;
+	size_t size;
+
+	w->n_others = 199;
+	run_for(w, 190);
+	block_file_path(w->blocks, BLOCK_MINUTE_S, START_S - START_S % (6 * 3600), path);
+	assert_int_equal(block_store_read(w->blocks, BLOCK_MINUTE_S, 0, 0, &records), 0);
+	assert_in_range(size_of(path), 1, records.len / 2);
+	size = records.len / 2;
+	/* A torn record is left out. */
+	assert_int_equal(truncate(path, size_of(path) - 5), 0);
+	buf_clear(&records);
+	assert_int_equal(block_store_read(w->blocks, BLOCK_MINUTE_S, 0, 0, &records), 0);
+	assert_int_equal(records.len, size);
+	assert_int_equal(metric_block_visit(buf_str(&records), count_requests, &n, NULL), OK);
+	assert_int_equal(n, 200 * 180);
+	buf_fini(&records);
 }

@@ -3,6 +3,8 @@
 #include "unit/storage/state/common.h"
 #include "controller/windows/forecasters.h"
 
+TEST_FIXTURE(setup, teardown);
+
 enum { BEGIN_S = 1700000400 };
 
 static struct forecaster *
@@ -61,8 +63,7 @@ restored_state(struct fixture *f)
 	return value_string_c(copy);
 }
 
-static void
-new_leader_continues_from_the_checkpoint(void **state)
+TEST(new_leader_continues_from_the_checkpoint)
 {
 	struct fixture *f = *state;
 	struct value checkpoint;
@@ -74,8 +75,7 @@ new_leader_continues_from_the_checkpoint(void **state)
 	assert_true(value_eq(restored_state(f), wire_get(checkpoint, "state")));
 }
 
-static void
-deleted_target_keeps_no_checkpoint(void **state)
+TEST(deleted_target_keeps_no_checkpoint)
 {
 	struct fixture *f = *state;
 	struct value checkpoint;
@@ -89,8 +89,7 @@ deleted_target_keeps_no_checkpoint(void **state)
 	assert_int_equal(restored_state(f).len, 0);
 }
 
-static void
-invalid_checkpoints_are_ignored(void **state)
+TEST(invalid_checkpoints_are_ignored)
 {
 	struct fixture *f = *state;
 
@@ -114,8 +113,7 @@ state_bytes(struct fixture *f)
 }
 
 /* Checkpoints may fill three quarters of the quota, and the objects need the rest of that. */
-static void
-largest_checkpoints_of_all_targets_take_a_third_of_the_quota(void **state)
+TEST(largest_checkpoints_of_all_targets_take_a_third_of_the_quota)
 {
 	struct fixture *f = *state;
 	const char *key = arena_printf(f->arena, "e%062d/n%062d/k%062d/t%062d", 0, 0, 0, 0);
@@ -127,19 +125,4 @@ largest_checkpoints_of_all_targets_take_a_third_of_the_quota(void **state)
 	commit(f, json(f, "{\"key\":\"%s\",\"state\":\"%0*d\"}", key, FORECAST_CHECKPOINT_MAX, 0));
 	assert_in_range(state_bytes(f) - before, FORECAST_CHECKPOINT_MAX,
 	    (uint64_t)STATE_QUOTA_MAX * 35 / 100 / STATE_TARGETS_MAX);
-}
-
-#define T(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		T(new_leader_continues_from_the_checkpoint),
-		T(deleted_target_keeps_no_checkpoint),
-		T(invalid_checkpoints_are_ignored),
-		T(largest_checkpoints_of_all_targets_take_a_third_of_the_quota),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -43,6 +43,8 @@ teardown(void **state)
 	return 0;
 }
 
+TEST_FIXTURE(setup, teardown);
+
 static bool
 is_actuator(void *arg, struct str key, struct str agent, uint64_t token)
 {
@@ -70,8 +72,7 @@ report(struct env *w, int64_t at_s, const char *fields)
 	return observed_replicas_get(&w->map, PAY);
 }
 
-static void
-malformed_entries_are_ignored(void **state)
+TEST(malformed_entries_are_ignored)
 {
 	struct env *w = *state;
 
@@ -83,8 +84,21 @@ malformed_entries_are_ignored(void **state)
 	assert_int_equal(w->map.n, 0);
 }
 
-static void
-only_the_current_actuator_may_send_samples(void **state)
+TEST(latest_report_wins)
+{
+	struct env *w = *state;
+	struct pipeline_observed o = report(w, 10, "\"replicas\":3");
+
+	assert_true(o.known && !o.ready_known);
+	assert_int_equal(o.replicas, 3);
+	o = report(w, 20, "\"replicas\":4,\"ready\":2");
+	assert_int_equal(o.replicas, 4);
+	assert_true(o.ready_known);
+	assert_int_equal(o.ready, 2);
+	assert_int_equal(o.at_ns, T(20));
+}
+
+TEST(only_the_current_actuator_may_send_samples)
 {
 	struct env *w = *state;
 	struct value samples = json(w->arena, "{\"eu/shop/deployment/pay\": {\"cpu_avg\": {}}}");
@@ -99,8 +113,7 @@ only_the_current_actuator_may_send_samples(void **state)
 	assert_int_not_equal(report(w, 3, "\"replicas\":4").samples.len, 0);
 }
 
-static void
-samples_exist_exactly_while_kubernetes_measures(void **state)
+TEST(samples_exist_exactly_while_kubernetes_measures)
 {
 	struct env *w = *state;
 
@@ -108,23 +121,7 @@ samples_exist_exactly_while_kubernetes_measures(void **state)
 	assert_int_equal(report(w, 2, "\"replicas\":4").samples.len, 0);
 }
 
-static void
-latest_report_wins(void **state)
-{
-	struct env *w = *state;
-	struct pipeline_observed o = report(w, 10, "\"replicas\":3");
-
-	assert_true(o.known && !o.ready_known);
-	assert_int_equal(o.replicas, 3);
-	o = report(w, 20, "\"replicas\":4,\"ready\":2");
-	assert_int_equal(o.replicas, 4);
-	assert_true(o.ready_known);
-	assert_int_equal(o.ready, 2);
-	assert_int_equal(o.at_ns, T(20));
-}
-
-static void
-change_time_is_set_from_the_first_change(void **state)
+TEST(change_time_is_set_from_the_first_change)
 {
 	struct env *w = *state;
 
@@ -136,8 +133,7 @@ change_time_is_set_from_the_first_change(void **state)
 	    T(50));
 }
 
-static void
-old_lease_token_is_ignored(void **state)
+TEST(old_lease_token_is_ignored)
 {
 	struct env *w = *state;
 
@@ -150,8 +146,7 @@ old_lease_token_is_ignored(void **state)
 	assert_int_equal(report(w, 14, "\"replicas\":2").replicas, 2);
 }
 
-static void
-only_the_actuator_is_trusted(void **state)
+TEST(only_the_actuator_is_trusted)
 {
 	struct env *w = *state;
 	struct value nine = json(w->arena, "[{\"key\":\"eu/shop/deployment/"
@@ -169,21 +164,7 @@ only_the_actuator_is_trusted(void **state)
 	assert_int_equal(report(w, 23, "\"replicas\":6").replicas, 5);
 }
 
-static void
-counts_are_clamped(void **state)
-{
-	struct env *w = *state;
-	struct pipeline_observed o = report(w, 10,
-	    "\"replicas\":99999999999,\"ready\":999999999999");
-
-	assert_int_equal(o.replicas, UINT32_MAX);
-	assert_int_equal(o.ready, UINT32_MAX);
-	o = report(w, 11, "\"replicas\":2,\"ready\":5");
-	assert_int_equal(o.ready, 2);
-}
-
-static void
-unreported_targets_expire(void **state)
+TEST(unreported_targets_expire)
 {
 	struct env *w = *state;
 
@@ -195,8 +176,7 @@ unreported_targets_expire(void **state)
 }
 
 /* A misbehaving agent can report thousands of targets. */
-static void
-full_map_still_updates_known_targets(void **state)
+TEST(full_map_still_updates_known_targets)
 {
 	struct env *w = *state;
 
@@ -214,24 +194,14 @@ full_map_still_updates_known_targets(void **state)
 	assert_int_equal(w->map.n, 1);
 }
 
-#define WITH_ENV(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
-
-int
-main(void)
+TEST(counts_are_clamped)
 {
-	const struct CMUnitTest tests[] = {
-		WITH_ENV(malformed_entries_are_ignored),
-		WITH_ENV(latest_report_wins),
-		WITH_ENV(only_the_current_actuator_may_send_samples),
-		WITH_ENV(samples_exist_exactly_while_kubernetes_measures),
-		WITH_ENV(change_time_is_set_from_the_first_change),
-		WITH_ENV(old_lease_token_is_ignored),
-		WITH_ENV(only_the_actuator_is_trusted),
-		WITH_ENV(unreported_targets_expire),
-		WITH_ENV(
-		    full_map_still_updates_known_targets),
-		WITH_ENV(counts_are_clamped),
-	};
+	struct env *w = *state;
+	struct pipeline_observed o = report(w, 10,
+	    "\"replicas\":99999999999,\"ready\":999999999999");
 
-	return cmocka_run_group_tests(tests, NULL, NULL);
+	assert_int_equal(o.replicas, UINT32_MAX);
+	assert_int_equal(o.ready, UINT32_MAX);
+	o = report(w, 11, "\"replicas\":2,\"ready\":5");
+	assert_int_equal(o.ready, 2);
 }

@@ -28,6 +28,8 @@ end(void **state)
 	return member_close(state);
 }
 
+TEST_FIXTURE(begin, end);
+
 /* `queries` maps the names of metrics to their queries. */
 static void
 target(const char *name, const char *queries)
@@ -75,10 +77,8 @@ expect_results(int64_t tick_s, const char *want)
 	    want == NULL ? "nothing" : want);
 }
 
-static void
-tick_waits_for_its_results(void **state)
+TEST(tick_waits_for_its_results)
 {
-	UNUSED(state);
 	target("web", "{\"jobs\":\"sum(jobs)\",\"lag\":\"max(lag)\"}");
 	assert_false(ready(TICK_S));
 	assert_false(ready(TICK_S)); /* does not start a second round */
@@ -98,140 +98,6 @@ tick_waits_for_its_results(void **state)
 	expect_results(TICK_S, NULL);
 }
 
-static void
-identical_queries_are_deduplicated(void **state)
-{
-	UNUSED(state);
-	target("api", "{\"jobs\":\"sum(jobs)\"}");
-	target("web", "{\"todo\":\"sum(jobs)\",\"lag\":\"max(lag)\"}");
-	assert_false(ready(TICK_S));
-	run_jobs();
-	assert_int_equal(calls.n, 2);
-	respond_to("jobs", 200, number("7"));
-	respond_to("lag", 200, number("1"));
-	expect_results(TICK_S, "{\"eu/shop/deployment/api\":{\"jobs\":7},"
-	    "\"eu/shop/deployment/web\":{\"todo\":7,\"lag\":1}}");
-}
-
-/* The traffic drop guard needs the earlier rate. That query is sent last. */
-static void
-request_rate_has_a_lookback_query(void **state)
-{
-	UNUSED(state);
-	target("api", "{\"request_rate\":\"calls\",\"jobs\":\"jobs\"}");
-	target("web", "{\"request_rate\":\"calls\"}");
-	assert_false(ready(TICK_S));
-	run_jobs();
-	assert_int_equal(calls.n, 3);
-	assert_non_null(strstr(calls.items[2].url,
-	    "calls&time=1699999950.000"));
-	respond_to("calls&time=1700000010", 200, number("5"));
-	respond_to("calls&time=1699999950", 200, number("90"));
-	respond_to("jobs", 200, number("1"));
-	expect_results(TICK_S,
-	    "{\"eu/shop/deployment/api\":{\"jobs\":1,\"request_rate\":"
-	    "5,\"request_rate a minute before\":90},"
-	    "\"eu/shop/deployment/web\":{\"request_rate\":5,"
-	    "\"request_rate a minute before\":90}}");
-}
-
-static void
-failed_query_gives_its_error(void **state)
-{
-	UNUSED(state);
-	target("web", "{\"a\":\"a\",\"b\":\"b\",\"c\":\"c\"}");
-	assert_false(ready(TICK_S));
-	run_jobs();
-	respond_to("query=a", 200, number("1"));
-	respond_to("query=b", 500, "");
-	fail_call("query=c", ERR_TIMEOUT, "no answer");
-	assert_true(ready(TICK_S));
-	expect_results(TICK_S, "{\"eu/shop/deployment/web\":{\"a\":1,\"b\":"
-	    "\"not a Prometheus response: HTTP status 500\",\"c\":\"no answer\"}}");
-	assert_false(ready(TICK_S + 10));
-	run_jobs();
-	respond_to("query=a", 200, number("2"));
-	assert_false(ready(TICK_S + 10));
-	fire_timer(); /* the round's deadline */
-	assert_true(ready(TICK_S + 10));
-	assert_int_equal(calls_open(), 0);
-	expect_results(TICK_S + 10,
-	    "{\"eu/shop/deployment/web\":{\"a\":2,\"b\":\"no response in time\","
-	    "\"c\":\"no response in time\"}}");
-}
-
-static void
-concurrency_is_limited(void **state)
-{
-	enum { TARGETS = 10, AT_ONCE = 32 };
-	size_t expect_outcome = 0;
-
-	UNUSED(state);
-	for (int i = 0; i < TARGETS; i++)
-		target(arena_printf(m.f->arena, "t%d", i), arena_printf(
-		    m.f->arena, "{\"a\":\"a%d\",\"b\":\"b%d\",\"c\":\"c%d\","
-		    "\"d\":\"d%d\"}", i, i, i, i));
-	assert_false(ready(TICK_S));
-	run_jobs();
-	while (!ready(TICK_S)) {
-		assert_int_equal(calls_open(),
-		    MIN(AT_ONCE, 4 * TARGETS - expect_outcome));
-		respond_to("query", 200, number("1"));
-		expect_outcome++;
-	}
-	assert_int_equal(expect_outcome, 4 * TARGETS);
-}
-
-static void
-tick_does_not_wait_for_unsent_queries(void **state)
-{
-	UNUSED(state);
-	target("web", "{}");
-	assert_false(ready(TICK_S));
-	run_jobs();
-	assert_true(ready(TICK_S));
-	expect_results(TICK_S, NULL);
-	target("web", "{\"a\":\"a\"}");
-	/* The worker pool is full. */
-	m.n_jobs = ARRAY_LEN(m.jobs);
-	assert_true(ready(TICK_S + 10));
-	m.n_jobs = 0;
-	/* The HTTP client rejects requests. */
-	calls.busy = true;
-	assert_false(ready(TICK_S + 20));
-	run_jobs();
-	assert_true(ready(TICK_S + 20));
-	expect_results(TICK_S + 20,
-	    "{\"eu/shop/deployment/web\":{\"a\":\"cannot start the request\"}}");
-	/* No server is configured. */
-	config.prometheus.n = 0;
-	assert_true(ready(TICK_S + 30));
-	config.prometheus.n = 1;
-	assert_int_equal(m.n_jobs, 0);
-}
-
-/* The explain command uses the latest results, which only the leader has. */
-static void
-latest_results_exist_only_on_the_leader(void **state)
-{
-	struct value newest;
-
-	UNUSED(state);
-	target("web", "{\"a\":\"a\"}");
-	assert_false(prometheus_latest(m.prometheus, m.f->arena, &newest));
-	assert_false(ready(TICK_S));
-	run_jobs();
-	assert_false(prometheus_latest(m.prometheus, m.f->arena, &newest));
-	respond_to("query=a", 200, number("3"));
-	assert_true(prometheus_latest(m.prometheus, m.f->arena, &newest));
-	assert_true(value_eq(newest,
-	    json(m.f, "{\"eu/shop/deployment/web\":{\"a\":3}}")));
-	m.is_leader = false;
-	assert_false(prometheus_latest(m.prometheus, m.f->arena, &newest));
-}
-
-#define CASE(test) cmocka_unit_test_setup_teardown(test, begin, end)
-
 /* The slow queries are listed first, and include a copy of a fast one. */
 static void
 expect_no_delay(const char *slow, const char *fast)
@@ -250,25 +116,19 @@ expect_no_delay(const char *slow, const char *fast)
 		respond_to("query", 200, number("1"));
 }
 
-static void
-slow_region_does_not_delay_another(void **state)
+TEST(slow_region_does_not_delay_another)
 {
-	UNUSED(state);
 	expect_no_delay("eu/a", "us/a");
 }
 
-static void
-slow_namespace_does_not_delay_another(void **state)
+TEST(slow_namespace_does_not_delay_another)
 {
-	UNUSED(state);
 	expect_no_delay("eu/a", "eu/b");
 }
 
 /* A namespace without queries is ready at once. */
-static void
-namespaces_are_released_as_their_results_arrive(void **state)
+TEST(namespaces_are_released_as_their_results_arrive)
 {
-	UNUSED(state);
 	put_target(m.f, "eu/none/deployment/web", 1, 9);
 	target("web", "{\"a\":\"fast\"}");
 	does(m.f, STATE_PUT_TARGET, json(m.f, "{\"key\":\"eu/blog/b/c\",\"spec\":"
@@ -309,10 +169,8 @@ start_trials(const char *key)
 	return n;
 }
 
-static void
-trials_leave_room_for_other_namespaces_and_regions(void **state)
+TEST(trials_leave_room_for_other_namespaces_and_regions)
 {
-	UNUSED(state);
 	assert_int_equal(start_trials("eu/a/b/c"), 2);
 	assert_int_equal(start_trials("eu/b/b/c"), 1);
 	assert_int_equal(start_trials("eu/c/b/c"), 0);
@@ -321,10 +179,8 @@ trials_leave_room_for_other_namespaces_and_regions(void **state)
 		respond_to("query", 200, number("1"));
 }
 
-static void
-exceeded_quota_is_recorded(void **state)
+TEST(exceeded_quota_is_recorded)
 {
-	UNUSED(state);
 	for (int i = 0; i < 769; i++) {
 		const char *queries = "";
 
@@ -349,23 +205,122 @@ exceeded_quota_is_recorded(void **state)
 	    value_string_c("cannot start the request")));
 }
 
-int
-main(void)
+TEST(identical_queries_are_deduplicated)
 {
-	const struct CMUnitTest tests[] = {
-		CASE(tick_waits_for_its_results),
-		CASE(slow_region_does_not_delay_another),
-		CASE(slow_namespace_does_not_delay_another),
-		CASE(namespaces_are_released_as_their_results_arrive),
-		CASE(trials_leave_room_for_other_namespaces_and_regions),
-		CASE(exceeded_quota_is_recorded),
-		CASE(identical_queries_are_deduplicated),
-		CASE(request_rate_has_a_lookback_query),
-		CASE(failed_query_gives_its_error),
-		CASE(concurrency_is_limited),
-		CASE(tick_does_not_wait_for_unsent_queries),
-		CASE(latest_results_exist_only_on_the_leader),
-	};
+	target("api", "{\"jobs\":\"sum(jobs)\"}");
+	target("web", "{\"todo\":\"sum(jobs)\",\"lag\":\"max(lag)\"}");
+	assert_false(ready(TICK_S));
+	run_jobs();
+	assert_int_equal(calls.n, 2);
+	respond_to("jobs", 200, number("7"));
+	respond_to("lag", 200, number("1"));
+	expect_results(TICK_S, "{\"eu/shop/deployment/api\":{\"jobs\":7},"
+	    "\"eu/shop/deployment/web\":{\"todo\":7,\"lag\":1}}");
+}
 
-	return cmocka_run_group_tests(tests, NULL, NULL);
+/* The traffic drop guard needs the earlier rate. That query is sent last. */
+TEST(request_rate_has_a_lookback_query)
+{
+	target("api", "{\"request_rate\":\"calls\",\"jobs\":\"jobs\"}");
+	target("web", "{\"request_rate\":\"calls\"}");
+	assert_false(ready(TICK_S));
+	run_jobs();
+	assert_int_equal(calls.n, 3);
+	assert_non_null(strstr(calls.items[2].url,
+	    "calls&time=1699999950.000"));
+	respond_to("calls&time=1700000010", 200, number("5"));
+	respond_to("calls&time=1699999950", 200, number("90"));
+	respond_to("jobs", 200, number("1"));
+	expect_results(TICK_S,
+	    "{\"eu/shop/deployment/api\":{\"jobs\":1,\"request_rate\":"
+	    "5,\"request_rate a minute before\":90},"
+	    "\"eu/shop/deployment/web\":{\"request_rate\":5,"
+	    "\"request_rate a minute before\":90}}");
+}
+
+TEST(failed_query_gives_its_error)
+{
+	target("web", "{\"a\":\"a\",\"b\":\"b\",\"c\":\"c\"}");
+	assert_false(ready(TICK_S));
+	run_jobs();
+	respond_to("query=a", 200, number("1"));
+	respond_to("query=b", 500, "");
+	fail_call("query=c", ERR_TIMEOUT, "no answer");
+	assert_true(ready(TICK_S));
+	expect_results(TICK_S, "{\"eu/shop/deployment/web\":{\"a\":1,\"b\":"
+	    "\"not a Prometheus response: HTTP status 500\",\"c\":\"no answer\"}}");
+	assert_false(ready(TICK_S + 10));
+	run_jobs();
+	respond_to("query=a", 200, number("2"));
+	assert_false(ready(TICK_S + 10));
+	fire_timer(); /* the round's deadline */
+	assert_true(ready(TICK_S + 10));
+	assert_int_equal(calls_open(), 0);
+	expect_results(TICK_S + 10,
+	    "{\"eu/shop/deployment/web\":{\"a\":2,\"b\":\"no response in time\","
+	    "\"c\":\"no response in time\"}}");
+}
+
+TEST(concurrency_is_limited)
+{
+	enum { TARGETS = 10, AT_ONCE = 32 };
+	size_t expect_outcome = 0;
+
+	for (int i = 0; i < TARGETS; i++)
+		target(arena_printf(m.f->arena, "t%d", i), arena_printf(
+		    m.f->arena, "{\"a\":\"a%d\",\"b\":\"b%d\",\"c\":\"c%d\","
+		    "\"d\":\"d%d\"}", i, i, i, i));
+	assert_false(ready(TICK_S));
+	run_jobs();
+	while (!ready(TICK_S)) {
+		assert_int_equal(calls_open(),
+		    MIN(AT_ONCE, 4 * TARGETS - expect_outcome));
+		respond_to("query", 200, number("1"));
+		expect_outcome++;
+	}
+	assert_int_equal(expect_outcome, 4 * TARGETS);
+}
+
+TEST(tick_does_not_wait_for_unsent_queries)
+{
+	target("web", "{}");
+	assert_false(ready(TICK_S));
+	run_jobs();
+	assert_true(ready(TICK_S));
+	expect_results(TICK_S, NULL);
+	target("web", "{\"a\":\"a\"}");
+	/* The worker pool is full. */
+	m.n_jobs = ARRAY_LEN(m.jobs);
+	assert_true(ready(TICK_S + 10));
+	m.n_jobs = 0;
+	/* The HTTP client rejects requests. */
+	calls.busy = true;
+	assert_false(ready(TICK_S + 20));
+	run_jobs();
+	assert_true(ready(TICK_S + 20));
+	expect_results(TICK_S + 20,
+	    "{\"eu/shop/deployment/web\":{\"a\":\"cannot start the request\"}}");
+	/* No server is configured. */
+	config.prometheus.n = 0;
+	assert_true(ready(TICK_S + 30));
+	config.prometheus.n = 1;
+	assert_int_equal(m.n_jobs, 0);
+}
+
+/* The explain command uses the latest results, which only the leader has. */
+TEST(latest_results_exist_only_on_the_leader)
+{
+	struct value newest;
+
+	target("web", "{\"a\":\"a\"}");
+	assert_false(prometheus_latest(m.prometheus, m.f->arena, &newest));
+	assert_false(ready(TICK_S));
+	run_jobs();
+	assert_false(prometheus_latest(m.prometheus, m.f->arena, &newest));
+	respond_to("query=a", 200, number("3"));
+	assert_true(prometheus_latest(m.prometheus, m.f->arena, &newest));
+	assert_true(value_eq(newest,
+	    json(m.f, "{\"eu/shop/deployment/web\":{\"a\":3}}")));
+	m.is_leader = false;
+	assert_false(prometheus_latest(m.prometheus, m.f->arena, &newest));
 }

@@ -1,11 +1,6 @@
 /* Tests of the backtest's change log. */
-#include <stdarg.h>
-#include <stddef.h>
-#include <setjmp.h>
-#include <stdint.h>
-#include <cmocka.h>
-
 #include "decision/backtest/change_log.h"
+#include "unit/harness.h"
 
 #define T0 INT64_C(1700000000)
 
@@ -26,13 +21,11 @@ next(struct change_log *changes, int64_t until_s)
 	return change;
 }
 
-static void
-changes_are_returned_in_time_order(void **state)
+TEST(changes_are_returned_in_time_order)
 {
 	struct change_log changes = { 0 };
 	struct change change;
 
-	UNUSED(state);
 	assert_false(change_log_next(&changes, INT64_MAX, &change));
 	add(&changes,
 	    &(struct change){
@@ -65,13 +58,11 @@ changes_are_returned_in_time_order(void **state)
 	change_log_fini(&changes);
 }
 
-static void
-million_changes_use_few_bytes_each(void **state)
+TEST(million_changes_use_few_bytes_each)
 {
 	enum { N = 1000000, TARGETS = 1000 };
 	struct change_log changes = { 0 };
 
-	UNUSED(state);
 	for (uint32_t i = 0; i < N; i++)
 		add(&changes,
 		    &(struct change){ .tick_s = T0 + i / TARGETS * 60,
@@ -85,15 +76,4 @@ million_changes_use_few_bytes_each(void **state)
 		    change.number == i % 100);
 	}
 	change_log_fini(&changes);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(changes_are_returned_in_time_order),
-		cmocka_unit_test(million_changes_use_few_bytes_each),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -91,10 +91,8 @@ static const struct {
 	    "[\"freshness 3 (20% of the agents report, 50% required)\"]" },
 };
 
-static void
-results_pass_through_the_guards(void **state)
+TEST(results_pass_through_the_guards)
 {
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(answers); i++) {
 		struct fixture w;
 		const char *got;
@@ -172,10 +170,8 @@ static const struct {
 	    "series[0].probes: unknown key \"good\"" },
 };
 
-static void
-invalid_step_fails_with_its_position(void **state)
+TEST(invalid_step_fails_with_its_position)
 {
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(mistakes); i++) {
 		struct fixture w;
 		const char *got;
@@ -283,10 +279,8 @@ static const struct {
 	    "[\"half_open\"]" },
 };
 
-static void
-circuit_runs_the_state_machine(void **state)
+TEST(circuit_runs_the_state_machine)
 {
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(machines); i++) {
 		struct fixture w;
 		const char *got;
@@ -299,12 +293,10 @@ circuit_runs_the_state_machine(void **state)
 	}
 }
 
-static void
-with_replacements_are_visible(void **state)
+TEST(with_replacements_are_visible)
 {
 	struct fixture w;
 
-	UNUSED(state);
 	fixture_init(&w, NULL, NULL, "{}");
 	assert_string_equal(evaluate(&w, POLICY "package_note := 1\n"
 	    "low := x if { x := " DESIRED("{\"desired\": 3}", "[5]")
@@ -319,12 +311,10 @@ with_replacements_are_visible(void **state)
 	fixture_fini(&w);
 }
 
-static void
-only_tests_may_call_it(void **state)
+TEST(only_tests_may_call_it)
 {
 	struct fixture w;
 
-	UNUSED(state);
 	fixture_init(&w, NULL, NULL, "{}");
 	assert_non_null(strstr(evaluate(&w, POLICY, "regent.pipeline({}, [])",
 	    false), "undefined function regent.pipeline"));
@@ -339,13 +329,11 @@ only_tests_may_call_it(void **state)
 	fixture_fini(&w);
 }
 
-static void
-exhausted_fuel_keeps_the_count(void **state)
+TEST(exhausted_fuel_keeps_the_count)
 {
 	struct fixture w;
 	const char *got;
 
-	UNUSED(state);
 	fixture_init(&w, NULL, NULL, "{}");
 	got = evaluate(&w, "package scaling\nn := numbers.range(1, 10000)\n"
 	    "desired_replicas := 7 if { some x in n; some y in n; x + y < 0 }",
@@ -354,19 +342,4 @@ exhausted_fuel_keeps_the_count(void **state)
 	/* The tick fails as it would in production. */
 	assert_non_null(strstr(got, "kept"));
 	fixture_fini(&w);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(results_pass_through_the_guards),
-		cmocka_unit_test(invalid_step_fails_with_its_position),
-		cmocka_unit_test(circuit_runs_the_state_machine),
-		cmocka_unit_test(with_replacements_are_visible),
-		cmocka_unit_test(only_tests_may_call_it),
-		cmocka_unit_test(exhausted_fuel_keeps_the_count),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

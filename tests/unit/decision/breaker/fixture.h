@@ -2,15 +2,10 @@
  * second. */
 #pragma once
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
 
-#include <cmocka.h>
-
 #include "decision/decision.h"
+#include "unit/harness.h"
 
 enum { AGENTS = 1000, START_S = 1000000 };
 #define KEY STR("eu/shop/circuit/pay")

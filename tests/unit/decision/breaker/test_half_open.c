@@ -24,8 +24,7 @@ start_ramp(size_t n)
 	return b;
 }
 
-static void
-calls_come_back_in_steps(void **state)
+TEST(calls_come_back_in_steps)
 {
 	static const unsigned shares[] = { 5, 25, 50 };
 	/* Three agents with 10 calls/s for 4 s make 120 calls. */
@@ -33,7 +32,6 @@ calls_come_back_in_steps(void **state)
 	struct bench *b = start_ramp(3);
 	uint64_t generation = b->breaker.generation;
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(shares); i++) {
 		assert_int_equal(b->decision.share, shares[i]);
 		assert_int_equal(b->decision.over_ms, 4000);
@@ -49,12 +47,10 @@ calls_come_back_in_steps(void **state)
 	bench_free(b);
 }
 
-static void
-ramp_step_is_based_on_traffic_before_opening(void **state)
+TEST(ramp_step_is_based_on_traffic_before_opening)
 {
 	struct bench *b = start_ramp(3);
 
-	UNUSED(state);
 	/* Retries raise the demand a hundredfold. */
 	for (size_t i = 0; i < 3; i++)
 		b->shares[i].rejected = 10000;
@@ -66,13 +62,11 @@ ramp_step_is_based_on_traffic_before_opening(void **state)
 	bench_free(b);
 }
 
-static void
-failure_during_ramp_reopens_for_longer(void **state)
+TEST(failure_during_ramp_reopens_for_longer)
 {
 	struct bench *b = start_ramp(3);
 	unsigned level = b->breaker.level;
 
-	UNUSED(state);
 	b->input.probes_ok = 3;
 	b->input.probes_failed = 1;
 	assert_int_equal(tick(b), ROW_HALF_OPEN); /* Too few outcomes so far. */
@@ -84,13 +78,11 @@ failure_during_ramp_reopens_for_longer(void **state)
 	bench_free(b);
 }
 
-static void
-idle_ramp_completes(void **state)
+TEST(idle_ramp_completes)
 {
 	struct bench *b = start_ramp(3);
 	unsigned n = 0;
 
-	UNUSED(state);
 	fleet_of(b, 0, 0);
 	b->input.probes_ok = 0;
 	while (tick(b) != ROW_CLOSED)
@@ -98,12 +90,10 @@ idle_ramp_completes(void **state)
 	bench_free(b);
 }
 
-static void
-permits_are_proportional_and_sum_to_total(void **state)
+TEST(permits_are_proportional_and_sum_to_total)
 {
 	struct rng rng;
 
-	UNUSED(state);
 	rng_seed(&rng, 17);
 	for (unsigned round = 0; round < 500; round++) {
 		struct bench *b = bench_new(1 + (size_t)rng_below(&rng, 50), 0);
@@ -170,12 +160,10 @@ assert_invariants(const struct bench *b, const struct breaker *was)
 
 /* After any history, a healthy service with calls closes the circuit. A new
  * leader that decodes the state decides identically. */
-static void
-no_history_deadlocks(void **state)
+TEST(no_history_deadlocks)
 {
 	struct rng rng;
 
-	UNUSED(state);
 	for (unsigned seed = 0; seed < HISTORIES; seed++) {
 		struct bench *b = bench_new(3, 0);
 		unsigned n = 0;
@@ -210,14 +198,12 @@ no_history_deadlocks(void **state)
 
 /* With 1,000 busy agents that receive generations at different times, the
  * probes of one generation never exceed the permits. */
-static void
-a_thousand_agents_admit_no_more_than_there_are_permits(void **state)
+TEST(a_thousand_agents_admit_no_more_than_there_are_permits)
 {
 	static uint64_t known[AGENTS];
 	static uint32_t left[AGENTS];
 	struct rng rng;
 
-	UNUSED(state);
 	for (unsigned seed = 0; seed < 50; seed++) {
 		struct bench *b = bench_new(AGENTS, AGENTS);
 		uint64_t admitted = 0, generation = 0;
@@ -257,12 +243,10 @@ a_thousand_agents_admit_no_more_than_there_are_permits(void **state)
 	}
 }
 
-static void
-an_idle_service_never_opens(void **state)
+TEST(an_idle_service_never_opens)
 {
 	struct rng rng;
 
-	UNUSED(state);
 	for (unsigned seed = 0; seed < 20; seed++) {
 		struct bench *b = bench_new(3, 3);
 
@@ -275,23 +259,4 @@ an_idle_service_never_opens(void **state)
 		assert_int_equal(b->n_evaluations, 0);
 		bench_free(b);
 	}
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(calls_come_back_in_steps),
-		cmocka_unit_test(ramp_step_is_based_on_traffic_before_opening),
-		cmocka_unit_test(
-		    failure_during_ramp_reopens_for_longer),
-		cmocka_unit_test(idle_ramp_completes),
-		cmocka_unit_test(permits_are_proportional_and_sum_to_total),
-		cmocka_unit_test(no_history_deadlocks),
-		cmocka_unit_test(
-		    a_thousand_agents_admit_no_more_than_there_are_permits),
-		cmocka_unit_test(an_idle_service_never_opens),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

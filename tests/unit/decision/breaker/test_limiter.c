@@ -37,8 +37,7 @@ play(const char *breaker, const char *keys)
 	return seen;
 }
 
-static void
-overload_is_served_from_its_onset(void **state)
+TEST(overload_is_served_from_its_onset)
 {
 	static const struct {
 		const char *keys;
@@ -52,7 +51,6 @@ overload_is_served_from_its_onset(void **state)
 	};
 	char keys[200];
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		struct seen seen;
 
@@ -66,8 +64,7 @@ overload_is_served_from_its_onset(void **state)
 	}
 }
 
-static void
-faults_without_a_fatal_queue_reject_nothing(void **state)
+TEST(faults_without_a_fatal_queue_reject_nothing)
 {
 	static const char *const cases[] = {
 		"agents: 1, events: [{from: 30s, fails: 0.2}]",
@@ -76,20 +73,17 @@ faults_without_a_fatal_queue_reject_nothing(void **state)
 		"agents: 1, timeout: 30s, events: [{from: 30s, to: 60s, load: 2.6}]",
 	};
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++)
 		if (play("regent", cases[i]).result.denied != 0)
 			fail_msg("%s", cases[i]);
 }
 
 /* The overload ends, but the latency stays far above the earlier one. */
-static void
-limit_that_only_costs_goodput_is_raised(void **state)
+TEST(limit_that_only_costs_goodput_is_raised)
 {
 	struct seen seen = play("regent", "agents: 1, events: [{from: 30s, to: 50s, load: 6}, "
 	    "{from: 45s, added_latency: 500ms}]");
 
-	UNUSED(state);
 	assert_in_range(seen.last_loss_s, 45, 70);
 }
 
@@ -103,10 +97,8 @@ report(struct limiter *limiter, int64_t *now_ns, bool ok, double duration_ms)
 	limiter_commit(limiter, false, *now_ns);
 }
 
-static void
-only_timeouts_after_a_queue_start_a_limit(void **state)
+TEST(only_timeouts_after_a_queue_start_a_limit)
 {
-	UNUSED(state);
 	for (int has_queue = 0; has_queue <= 1; has_queue++) {
 		struct limiter limiter = { 0 };
 		int64_t now_ns = NS_PER_S;
@@ -128,10 +120,8 @@ only_timeouts_after_a_queue_start_a_limit(void **state)
 
 /* Either the outcomes are lost, or the rejections have another cause, such as an ejection.
  * An open circuit keeps its limit, however. */
-static void
-limit_ends_although_rejections_continue(void **state)
+TEST(limit_ends_although_rejections_continue)
 {
-	UNUSED(state);
 	for (int has_outcomes = 0; has_outcomes <= 1; has_outcomes++) {
 		struct limiter limiter = { 0 };
 		int64_t now_ns = NS_PER_S;
@@ -206,10 +196,8 @@ run_queueless(struct limiter *limiter, struct queueless *d, struct rng *rng, int
 
 /* The dependency has jitter, bursts and calls that hang, and may be slower than before. Only an
  * earlier overload may cause rejections, and not for long. */
-static void
-limit_without_a_queue_ends_soon(void **state)
+TEST(limit_without_a_queue_ends_soon)
 {
-	UNUSED(state);
 	for (uint64_t seed = 0; seed < 100; seed++) {
 		bool was_overloaded = seed % 4 != 0, is_slower = seed % 4 == 3;
 		struct limiter limiter = { 0 };
@@ -236,12 +224,10 @@ limit_without_a_queue_ends_soon(void **state)
 }
 
 /* The demand stays the same, but calls become so slow that 30% to 70% of them time out. */
-static void
-limit_on_slow_calls_without_a_queue_ends_soon(void **state)
+TEST(limit_on_slow_calls_without_a_queue_ends_soon)
 {
 	int total_ms = 0;
 
-	UNUSED(state);
 	for (uint64_t seed = 0; seed < 100; seed++) {
 		struct queueless d = { .burst = 1, .call_ms = 50 };
 		struct limiter limiter = { 0 };
@@ -309,8 +295,7 @@ run_host(const struct host *h)
 	return good;
 }
 
-static void
-processes_use_the_capacity(void **state)
+TEST(processes_use_the_capacity)
 {
 	static const struct host hosts[] = {
 		{ 1, 1, 8, 50, 1000, 0.85 },
@@ -323,7 +308,6 @@ processes_use_the_capacity(void **state)
 		{ 1, 1, CALLS_MAX, 3000, 60000, 0.97 },
 	};
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(hosts); i++) {
 		const struct host *h = &hosts[i];
 		double good = run_host(h) /
@@ -332,21 +316,4 @@ processes_use_the_capacity(void **state)
 		if (good < h->good)
 			fail_msg("host %zu: %.3f of the possible calls succeed", i, good);
 	}
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(overload_is_served_from_its_onset),
-		cmocka_unit_test(faults_without_a_fatal_queue_reject_nothing),
-		cmocka_unit_test(limit_that_only_costs_goodput_is_raised),
-		cmocka_unit_test(only_timeouts_after_a_queue_start_a_limit),
-		cmocka_unit_test(limit_ends_although_rejections_continue),
-		cmocka_unit_test(limit_without_a_queue_ends_soon),
-		cmocka_unit_test(limit_on_slow_calls_without_a_queue_ends_soon),
-		cmocka_unit_test(processes_use_the_capacity),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

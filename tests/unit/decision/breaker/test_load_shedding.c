@@ -145,13 +145,11 @@ pass_all(struct loop *loop, unsigned seconds)
 
 /* Effective and ineffective shedding */
 
-static void
-ineffective_shedding_admits_all_calls(void **state)
+TEST(ineffective_shedding_admits_all_calls)
 {
 	struct loop loop = loop_new();
 	struct bench *b = loop.b;
 
-	UNUSED(state);
 	pass_all(&loop, 30);
 	loop.fails = 0.15;
 	pass_until(&loop, ROW_HALF_OPEN);
@@ -173,12 +171,10 @@ ineffective_shedding_admits_all_calls(void **state)
 }
 
 /* A higher failure ratio or a total outage is a new incident. */
-static void
-ineffective_trial_does_not_mask_worse_failures(void **state)
+TEST(ineffective_trial_does_not_mask_worse_failures)
 {
 	struct loop loop = loop_new();
 
-	UNUSED(state);
 	loop.fails = 0.15;
 	pass_until(&loop, ROW_HALF_OPEN);
 	pass_until(&loop, ROW_CLOSED);
@@ -189,12 +185,10 @@ ineffective_trial_does_not_mask_worse_failures(void **state)
 }
 
 /* Slow calls still get a response. */
-static void
-slow_calls_do_not_open(void **state)
+TEST(slow_calls_do_not_open)
 {
 	struct loop loop = loop_new();
 
-	UNUSED(state);
 	pass_all(&loop, 30);
 	loop.slow = 1;
 	pass_all(&loop, 600);
@@ -206,12 +200,10 @@ slow_calls_do_not_open(void **state)
 	bench_free(loop.b);
 }
 
-static void
-successful_probes_close(void **state)
+TEST(successful_probes_close)
 {
 	struct loop loop = loop_new();
 
-	UNUSED(state);
 	loop.fails = 1;
 	pass_until(&loop, ROW_OPEN);
 	pass_all(&loop, 30);
@@ -221,12 +213,10 @@ successful_probes_close(void **state)
 }
 
 /* The calls continue and succeed, which outweighs the share. */
-static void
-closes_if_clients_ignore_the_circuit(void **state)
+TEST(closes_if_clients_ignore_the_circuit)
 {
 	struct loop loop = loop_new();
 
-	UNUSED(state);
 	loop.deaf = true;
 	loop.wanted = 20;
 	loop.fails = 1;
@@ -239,12 +229,10 @@ closes_if_clients_ignore_the_circuit(void **state)
 
 /* At low traffic, a constant one-third failure ratio sometimes reaches one half
  * by chance. */
-static void
-random_variation_starts_no_trial(void **state)
+TEST(random_variation_starts_no_trial)
 {
 	struct loop loop = loop_new();
 
-	UNUSED(state);
 	loop.wanted = 20;
 	pass_all(&loop, 30);
 	loop.fails = 0.33;
@@ -258,12 +246,10 @@ random_variation_starts_no_trial(void **state)
 }
 
 /* The circuit stays half-open, but admits all calls. */
-static void
-load_independent_failures_admit_all_calls(void **state)
+TEST(load_independent_failures_admit_all_calls)
 {
 	static const double fails[] = { 0.52, 0.6, 0.8, 0.9, 0.94 };
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(fails); i++) {
 		struct loop loop = loop_new();
 		struct bench *b = loop.b;
@@ -285,12 +271,10 @@ load_independent_failures_admit_all_calls(void **state)
 }
 
 /* The last seconds alone could have so few successes by chance. */
-static void
-lasting_error_rate_above_the_threshold_opens(void **state)
+TEST(lasting_error_rate_above_the_threshold_opens)
 {
 	struct loop loop = loop_new();
 
-	UNUSED(state);
 	loop.fails = 0.7;
 	pass_all(&loop, 60);
 	loop.fails = 0.97;
@@ -299,12 +283,10 @@ lasting_error_rate_above_the_threshold_opens(void **state)
 }
 
 /* After an ineffective trial, all calls start to fail. */
-static void
-outage_after_ineffective_trial_opens(void **state)
+TEST(outage_after_ineffective_trial_opens)
 {
 	struct loop loop = loop_new();
 
-	UNUSED(state);
 	loop.fails = 0.7;
 	while (loop.b->breaker.stage != BREAKER_INEFFECTIVE)
 		pass(&loop);
@@ -316,12 +298,10 @@ outage_after_ineffective_trial_opens(void **state)
 }
 
 /* Observe mode rejects nothing, so there is only one transition. */
-static void
-observe_mode_records_one_transition(void **state)
+TEST(observe_mode_records_one_transition)
 {
 	static const double fails[] = { 0.25, 0.6, 1 };
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(fails); i++) {
 		struct loop loop = loop_new();
 
@@ -342,12 +322,10 @@ observe_mode_records_one_transition(void **state)
 
 /* Edge cases */
 
-static void
-a_stray_agent_without_calls_ends_a_trial(void **state)
+TEST(a_stray_agent_without_calls_ends_a_trial)
 {
 	struct loop loop = loop_new();
 
-	UNUSED(state);
 	loop.fails = 0.2;
 	pass_until(&loop, ROW_HALF_OPEN);
 	loop.wanted = 0;
@@ -357,12 +335,10 @@ a_stray_agent_without_calls_ends_a_trial(void **state)
 }
 
 /* A loop over the seconds since such a time would run for hours. */
-static void
-distant_stored_times_take_bounded_work(void **state)
+TEST(distant_stored_times_take_bounded_work)
 {
 	static const int64_t times[] = { 0, S(4000000000), S(6200000000), INT64_MAX };
 
-	UNUSED(state);
 	for (unsigned i = 0; i < 16 * (BREAKER_INEFFECTIVE + 1); i++) {
 		struct loop loop = loop_new();
 		struct breaker *b = &loop.b->breaker;
@@ -382,12 +358,10 @@ distant_stored_times_take_bounded_work(void **state)
 }
 
 /* A killed client's calls become late, and then the circuit is idle. */
-static void
-one_burst_of_late_calls_changes_nothing(void **state)
+TEST(one_burst_of_late_calls_changes_nothing)
 {
 	struct loop loop = loop_new();
 
-	UNUSED(state);
 	loop.wanted = 0;
 	pass_all(&loop, 40);
 	loop.b->flows.all[WINDOW_EXACT_S - 1].late = 500;
@@ -396,13 +370,11 @@ one_burst_of_late_calls_changes_nothing(void **state)
 	bench_free(loop.b);
 }
 
-static void
-probe_that_succeeds_after_its_round_closes(void **state)
+TEST(probe_that_succeeds_after_its_round_closes)
 {
 	struct loop loop = loop_new();
 	struct bench *b = loop.b;
 
-	UNUSED(state);
 	b->breaker = (struct breaker){ .state = ROW_OPEN, .failures_before = 1,
 		.failed_rounds = 1, .open_until_ns = b->input.tick_ns + S(5) };
 	tick(b);
@@ -416,13 +388,11 @@ probe_that_succeeds_after_its_round_closes(void **state)
 
 /* Share set by the policy */
 
-static void
-policy_can_set_the_share(void **state)
+TEST(policy_can_set_the_share)
 {
 	struct loop loop = loop_new();
 	struct bench *b = loop.b;
 
-	UNUSED(state);
 	pass_all(&loop, 30);
 	b->admit = 0.4;
 	b->settings.quorum_percent = 1;
@@ -457,12 +427,10 @@ assert_memory_is_whole(const struct bench *b)
 	assert_memory_equal(&copy, &b->breaker, sizeof(copy));
 }
 
-static void
-random_histories_recover(void **state)
+TEST(random_histories_recover)
 {
 	uint64_t trials = 0;
 
-	UNUSED(state);
 	for (uint64_t seed = 1; seed <= 100; seed++) {
 		struct loop loop = loop_new();
 		struct bench *b = loop.b;
@@ -500,13 +468,11 @@ random_histories_recover(void **state)
 
 /* Some probes succeeded because the outage was ending. That must not mark
  * shedding as ineffective for the next incident. */
-static void
-outage_ending_during_probes_is_not_ineffective(void **state)
+TEST(outage_ending_during_probes_is_not_ineffective)
 {
 	struct loop loop = loop_new();
 	const struct breaker *b = &loop.b->breaker;
 
-	UNUSED(state);
 	pass_all(&loop, 30);
 	loop.fails = 1;
 	pass_all(&loop, 60);
@@ -521,31 +487,4 @@ outage_ending_during_probes_is_not_ineffective(void **state)
 	loop.fails = 0.2;
 	assert_in_range(pass_until(&loop, ROW_HALF_OPEN), 1, 40);
 	bench_free(loop.b);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(ineffective_shedding_admits_all_calls),
-		cmocka_unit_test(ineffective_trial_does_not_mask_worse_failures),
-		cmocka_unit_test(slow_calls_do_not_open),
-		cmocka_unit_test(successful_probes_close),
-		cmocka_unit_test(closes_if_clients_ignore_the_circuit),
-		cmocka_unit_test(random_variation_starts_no_trial),
-		cmocka_unit_test(load_independent_failures_admit_all_calls),
-		cmocka_unit_test(lasting_error_rate_above_the_threshold_opens),
-		cmocka_unit_test(outage_after_ineffective_trial_opens),
-		cmocka_unit_test(observe_mode_records_one_transition),
-		cmocka_unit_test(a_stray_agent_without_calls_ends_a_trial),
-		cmocka_unit_test(distant_stored_times_take_bounded_work),
-		cmocka_unit_test(one_burst_of_late_calls_changes_nothing),
-		cmocka_unit_test(probe_that_succeeds_after_its_round_closes),
-		cmocka_unit_test(policy_can_set_the_share),
-		cmocka_unit_test(random_histories_recover),
-		cmocka_unit_test(
-		    outage_ending_during_probes_is_not_ineffective),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,13 +1,8 @@
 /* Tests of probe permit assignment by rendezvous hashing. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
 
-#include <cmocka.h>
-
 #include "decision/internal.h"
+#include "unit/harness.h"
 
 enum { AGENTS = 1000, ROUNDS = 300 };
 #define KEY STR("eu/shop/circuit/pay")
@@ -26,13 +21,13 @@ make_agents(void **state)
 	return 0;
 }
 
-static void
-permits_never_exceed_the_total(void **state)
+TEST_GROUP_FIXTURE(make_agents, NULL);
+
+TEST(permits_never_exceed_the_total)
 {
 	struct arena *arena = arena_new();
 	struct rng rng;
 
-	UNUSED(state);
 	rng_seed(&rng, 1);
 	for (unsigned round = 0; round < ROUNDS; round++) {
 		size_t n_agents = (size_t)rng_below(&rng, AGENTS + 1);
@@ -57,13 +52,11 @@ permits_never_exceed_the_total(void **state)
 	arena_free(arena);
 }
 
-static void
-agents_with_demand_get_all_permits(void **state)
+TEST(agents_with_demand_get_all_permits)
 {
 	struct arena *arena = arena_new();
 	const struct breaker_permit *permits;
 
-	UNUSED(state);
 	assert_int_equal(breaker_assign_permits(arena, KEY, 3, 10, agents,
 			     AGENTS, 4, &permits),
 	    4);
@@ -74,14 +67,12 @@ agents_with_demand_get_all_permits(void **state)
 	arena_free(arena);
 }
 
-static void
-the_order_of_agents_does_not_matter(void **state)
+TEST(the_order_of_agents_does_not_matter)
 {
 	struct arena *arena = arena_new();
 	const struct breaker_permit *a, *b;
 	static struct str backwards[AGENTS];
 
-	UNUSED(state);
 	for (unsigned i = 0; i < AGENTS; i++)
 		backwards[i] = agents[AGENTS - 1 - i];
 	assert_int_equal(breaker_assign_permits(arena, KEY, 9, 10, agents,
@@ -96,13 +87,11 @@ the_order_of_agents_does_not_matter(void **state)
 }
 
 /* Each agent has a 1% chance, so over 5,000 generations it is chosen about 50 times. */
-static void
-assignment_is_fair_over_generations(void **state)
+TEST(assignment_is_fair_over_generations)
 {
 	static unsigned chosen[AGENTS];
 	struct arena *arena = arena_new();
 
-	UNUSED(state);
 	for (unsigned round = 0; round < 5000; round++) {
 		const struct breaker_permit *permits;
 		size_t n = breaker_assign_permits(arena, KEY, round, 1, agents,
@@ -118,25 +107,9 @@ assignment_is_fair_over_generations(void **state)
 	arena_free(arena);
 }
 
-static void
-the_hash_is_the_same_everywhere(void **state)
+TEST(the_hash_is_the_same_everywhere)
 {
-	UNUSED(state);
 	assert_true(decision_hash(STR("a"), 1) != decision_hash(STR("b"), 1));
 	assert_true(decision_hash(STR("a"), 1) != decision_hash(STR("a"), 2));
 	assert_true(decision_hash(KEY, 7) == UINT64_C(0xc6d6783220568743));
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(permits_never_exceed_the_total),
-		cmocka_unit_test(agents_with_demand_get_all_permits),
-		cmocka_unit_test(the_order_of_agents_does_not_matter),
-		cmocka_unit_test(assignment_is_fair_over_generations),
-		cmocka_unit_test(the_hash_is_the_same_everywhere),
-	};
-
-	return cmocka_run_group_tests(tests, make_agents, NULL);
 }

@@ -3,8 +3,7 @@
 
 /* Opening */
 
-static void
-policy_is_not_evaluated_without_evidence(void **state)
+TEST(policy_is_not_evaluated_without_evidence)
 {
 	static const struct decision_evidence poor[] = {
 		{ .warm = false, .samples = 1000, .coverage = 1,
@@ -19,7 +18,6 @@ policy_is_not_evaluated_without_evidence(void **state)
 	};
 	struct bench *b = bench_new(3, 3);
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(poor); i++) {
 		b->input.evidence = poor[i];
 		for (unsigned k = 0; k < 100; k++)
@@ -35,12 +33,10 @@ policy_is_not_evaluated_without_evidence(void **state)
 	bench_free(b);
 }
 
-static void
-no_verdict_changes_nothing(void **state)
+TEST(no_verdict_changes_nothing)
 {
 	struct bench *b = bench_new(3, 3);
 
-	UNUSED(state);
 	b->answer = POLICY_UNDEFINED;
 	assert_int_equal(tick(b), ROW_CLOSED);
 	assert_string_equal(b->decision.limited_by, "");
@@ -55,10 +51,8 @@ no_verdict_changes_nothing(void **state)
 	bench_free(b);
 }
 
-static void
-one_agent_of_many_opens_nothing_alone(void **state)
+TEST(one_agent_of_many_opens_nothing_alone)
 {
-	UNUSED(state);
 	for (size_t n = 2; n <= 40; n++) {
 		struct bench *b = bench_new(n, 1);
 
@@ -70,10 +64,8 @@ one_agent_of_many_opens_nothing_alone(void **state)
 }
 
 /* The quorum is min(expected agents, max(2, ceil(30% of n))). */
-static void
-the_quorum_is_counted_exactly(void **state)
+TEST(the_quorum_is_counted_exactly)
 {
-	UNUSED(state);
 	for (size_t n = 1; n <= BREAKER_VOTERS_MAX; n++) {
 		size_t k = MIN(MAX((3 * n + 9) / 10, (size_t)2), n);
 		struct bench *b = bench_new(n, k - 1);
@@ -86,12 +78,10 @@ the_quorum_is_counted_exactly(void **state)
 	}
 }
 
-static void
-single_agent_is_its_own_quorum(void **state)
+TEST(single_agent_is_its_own_quorum)
 {
 	struct bench *b = bench_new(1, 1);
 
-	UNUSED(state);
 	/* With two expected agents, one is not a quorum. */
 	b->input.expected_agents = 2;
 	assert_int_equal(tick(b), ROW_CLOSED);
@@ -103,12 +93,10 @@ single_agent_is_its_own_quorum(void **state)
 	bench_free(b);
 }
 
-static void
-quorum_needs_enough_calls(void **state)
+TEST(quorum_needs_enough_calls)
 {
 	struct bench *b = bench_new(10, 3);
 
-	UNUSED(state);
 	for (unsigned i = 0; i < 3; i++)
 		b->shares[i].requests = b->shares[i].errors = 6;
 	assert_int_equal(tick(b), ROW_CLOSED);
@@ -121,12 +109,10 @@ quorum_needs_enough_calls(void **state)
 /* Of ten agents with two calls each, one is faulty and three had one random
  * failure. That meets the quorum, but without the faulty agent only 3 of 18
  * calls failed. */
-static void
-quorum_must_hold_without_worst_agent(void **state)
+TEST(quorum_must_hold_without_worst_agent)
 {
 	struct bench *b = bench_new(10, 1);
 
-	UNUSED(state);
 	b->rest_percent = 20;
 	b->settings.min_volume = 1;
 	for (unsigned i = 0; i < 10; i++) {
@@ -142,12 +128,10 @@ quorum_must_hold_without_worst_agent(void **state)
 }
 
 /* Agents that only rejected calls do not vote. */
-static void
-rejections_are_no_vote(void **state)
+TEST(rejections_are_no_vote)
 {
 	struct bench *b = bench_new(10, 10);
 
-	UNUSED(state);
 	for (unsigned i = 1; i < 10; i++)
 		b->shares[i] = (struct window_share){
 			.agent = b->agents[i], .rejected = 1000 };
@@ -156,12 +140,10 @@ rejections_are_no_vote(void **state)
 	bench_free(b);
 }
 
-static void
-large_fleet_is_sampled(void **state)
+TEST(large_fleet_is_sampled)
 {
 	struct bench *b = bench_new(AGENTS, AGENTS / 10);
 
-	UNUSED(state);
 	assert_int_equal(tick(b), ROW_CLOSED);
 	assert_int_equal(b->votes, BREAKER_VOTERS_MAX);
 	fleet_of(b, AGENTS, AGENTS / 2);
@@ -171,13 +153,11 @@ large_fleet_is_sampled(void **state)
 
 /* Open duration */
 
-static void
-open_times_double_up_to_the_longest(void **state)
+TEST(open_times_double_up_to_the_longest)
 {
 	static const unsigned want[] = { 5, 10, 20, 40, 60, 60, 60, 60 };
 	struct bench *b = bench_new(3, 3);
 
-	UNUSED(state);
 	assert_int_equal(tick(b), ROW_OPEN);
 	b->input.demand = true;
 	for (unsigned i = 0; i < ARRAY_LEN(want); i++) {
@@ -191,12 +171,10 @@ open_times_double_up_to_the_longest(void **state)
 	bench_free(b);
 }
 
-static void
-backoff_decays_while_closed(void **state)
+TEST(backoff_decays_while_closed)
 {
 	struct bench *b = bench_new(3, 3);
 
-	UNUSED(state);
 	b->breaker.level = 5;
 	b->breaker.since_ns = b->input.tick_ns - S(180);
 	assert_int_equal(tick(b), ROW_OPEN);
@@ -205,13 +183,11 @@ backoff_decays_while_closed(void **state)
 	bench_free(b);
 }
 
-static void
-jitter_is_bounded_and_the_same_everywhere(void **state)
+TEST(jitter_is_bounded_and_the_same_everywhere)
 {
 	struct breaker_settings s;
 	int64_t low = INT64_MAX, high = 0;
 
-	UNUSED(state);
 	breaker_settings_init(&s);
 	s.open_ms = 5000;
 	for (uint64_t opens = 0; opens < 1000; opens++) {
@@ -241,12 +217,10 @@ half_open(size_t n)
 	return b;
 }
 
-static void
-permits_are_shared_by_the_fleet(void **state)
+TEST(permits_are_shared_by_the_fleet)
 {
 	struct bench *b = half_open(AGENTS);
 
-	UNUSED(state);
 	assert_true(b->decision.changed);
 	assert_int_equal(b->breaker.generation, 1);
 	assert_int_equal(b->decision.n_permits, 10);
@@ -255,12 +229,10 @@ permits_are_shared_by_the_fleet(void **state)
 	bench_free(b);
 }
 
-static void
-good_probes_close_it(void **state)
+TEST(good_probes_close_it)
 {
 	struct bench *b = half_open(4);
 
-	UNUSED(state);
 	b->input.probes_ok = 4;
 	b->input.probes_failed = 1;
 	assert_int_equal(tick(b), ROW_HALF_OPEN);
@@ -272,12 +244,10 @@ good_probes_close_it(void **state)
 }
 
 /* The required successes are capped at the permits. */
-static void
-all_probes_back_and_few_bad_close_it(void **state)
+TEST(all_probes_back_and_few_bad_close_it)
 {
 	struct bench *b = half_open(4);
 
-	UNUSED(state);
 	b->settings.successes = 10;
 	b->input.probes_ok = 6;
 	b->input.probes_failed = 3;
@@ -288,12 +258,10 @@ all_probes_back_and_few_bad_close_it(void **state)
 }
 
 /* A restarted controller has no reports of the probes. */
-static void
-incomplete_windows_do_not_evaluate_probes(void **state)
+TEST(incomplete_windows_do_not_evaluate_probes)
 {
 	struct bench *b = half_open(4);
 
-	UNUSED(state);
 	b->input.evidence.warm = false;
 	b->input.demand = true;
 	b->input.probes_failed = 10;
@@ -304,12 +272,10 @@ incomplete_windows_do_not_evaluate_probes(void **state)
 	bench_free(b);
 }
 
-static void
-bad_probes_open_it_for_longer(void **state)
+TEST(bad_probes_open_it_for_longer)
 {
 	struct bench *b = half_open(4);
 
-	UNUSED(state);
 	b->input.probes_failed = 3;
 	assert_int_equal(tick(b), ROW_HALF_OPEN);
 	/* 4 of 10 exceeds 30%, regardless of the remaining probes. */
@@ -319,12 +285,10 @@ bad_probes_open_it_for_longer(void **state)
 	bench_free(b);
 }
 
-static void
-probe_timeout_reopens_without_backoff(void **state)
+TEST(probe_timeout_reopens_without_backoff)
 {
 	struct bench *b = half_open(4);
 
-	UNUSED(state);
 	b->input.demand = true;
 	assert_int_equal(ticks_until_other(b), 11);
 	assert_int_equal(b->breaker.state, ROW_OPEN);
@@ -333,12 +297,10 @@ probe_timeout_reopens_without_backoff(void **state)
 	bench_free(b);
 }
 
-static void
-an_idle_circuit_waits_for_calls(void **state)
+TEST(an_idle_circuit_waits_for_calls)
 {
 	struct bench *b = half_open(4);
 
-	UNUSED(state);
 	for (unsigned i = 0; i < 1000; i++) {
 		assert_int_equal(tick(b), ROW_HALF_OPEN);
 		assert_false(b->decision.changed);
@@ -349,13 +311,11 @@ an_idle_circuit_waits_for_calls(void **state)
 }
 
 /* With one call in ten seconds, successes accumulate across generations. */
-static void
-few_calls_close_it_in_the_end(void **state)
+TEST(few_calls_close_it_in_the_end)
 {
 	struct bench *b = half_open(4);
 	uint64_t generation = b->breaker.generation;
 
-	UNUSED(state);
 	for (unsigned i = 0; i < 4; i++) {
 		b->input.probes_ok = 1;
 		for (unsigned k = 0; k < 11; k++)
@@ -370,12 +330,10 @@ few_calls_close_it_in_the_end(void **state)
 	bench_free(b);
 }
 
-static void
-stays_open_without_agents(void **state)
+TEST(stays_open_without_agents)
 {
 	struct bench *b = bench_new(3, 3);
 
-	UNUSED(state);
 	assert_int_equal(tick(b), ROW_OPEN);
 	b->n_agents = 0;
 	for (unsigned i = 0; i < 100; i++)
@@ -386,12 +344,10 @@ stays_open_without_agents(void **state)
 	bench_free(b);
 }
 
-static void
-forced_circuit_does_not_change(void **state)
+TEST(forced_circuit_does_not_change)
 {
 	struct bench *b = bench_new(3, 3);
 
-	UNUSED(state);
 	b->breaker.mode = BREAKER_FORCED_CLOSED;
 	for (unsigned i = 0; i < 100; i++) {
 		assert_int_equal(tick(b), ROW_CLOSED);
@@ -407,13 +363,11 @@ forced_circuit_does_not_change(void **state)
 }
 
 /* The calls admitted during the override decide the state. */
-static void
-state_before_override_is_not_restored(void **state)
+TEST(state_before_override_is_not_restored)
 {
 	struct bench *b = half_open(4);
 	int64_t forced_ns = b->input.tick_ns + S(1);
 
-	UNUSED(state);
 	b->breaker.mode = BREAKER_FORCED_CLOSED;
 	for (unsigned i = 0; i < 10; i++)
 		assert_int_equal(tick(b), ROW_HALF_OPEN);
@@ -430,12 +384,10 @@ state_before_override_is_not_restored(void **state)
 }
 
 /* There are fewer calls than min_volume, but all failed. */
-static void
-consecutive_failures_count_below_min_volume(void **state)
+TEST(consecutive_failures_count_below_min_volume)
 {
 	struct bench *b = bench_new(2, 2);
 
-	UNUSED(state);
 	b->shares[0].requests = b->shares[0].errors = 4;
 	b->shares[1].requests = b->shares[1].errors = 3;
 	b->input.evidence.samples = b->input.consecutive_failures = 7;
@@ -448,12 +400,10 @@ consecutive_failures_count_below_min_volume(void **state)
 	bench_free(b);
 }
 
-static void
-observed_circuit_closes_when_policy_recovers(void **state)
+TEST(observed_circuit_closes_when_policy_recovers)
 {
 	struct bench *b = bench_new(3, 3);
 
-	UNUSED(state);
 	b->breaker.mode = BREAKER_OBSERVE;
 	assert_int_equal(tick(b), ROW_OPEN);
 	for (unsigned i = 0; i < 300; i++) {
@@ -471,40 +421,4 @@ observed_circuit_closes_when_policy_recovers(void **state)
 	b->breaker.open_until_ns = 0;
 	assert_int_equal(tick(b), ROW_CLOSED);
 	bench_free(b);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(policy_is_not_evaluated_without_evidence),
-		cmocka_unit_test(no_verdict_changes_nothing),
-		cmocka_unit_test(one_agent_of_many_opens_nothing_alone),
-		cmocka_unit_test(the_quorum_is_counted_exactly),
-		cmocka_unit_test(single_agent_is_its_own_quorum),
-		cmocka_unit_test(quorum_needs_enough_calls),
-		cmocka_unit_test(quorum_must_hold_without_worst_agent),
-		cmocka_unit_test(rejections_are_no_vote),
-		cmocka_unit_test(large_fleet_is_sampled),
-		cmocka_unit_test(open_times_double_up_to_the_longest),
-		cmocka_unit_test(backoff_decays_while_closed),
-		cmocka_unit_test(jitter_is_bounded_and_the_same_everywhere),
-		cmocka_unit_test(permits_are_shared_by_the_fleet),
-		cmocka_unit_test(good_probes_close_it),
-		cmocka_unit_test(all_probes_back_and_few_bad_close_it),
-		cmocka_unit_test(incomplete_windows_do_not_evaluate_probes),
-		cmocka_unit_test(bad_probes_open_it_for_longer),
-		cmocka_unit_test(probe_timeout_reopens_without_backoff),
-		cmocka_unit_test(an_idle_circuit_waits_for_calls),
-		cmocka_unit_test(few_calls_close_it_in_the_end),
-		cmocka_unit_test(stays_open_without_agents),
-		cmocka_unit_test(forced_circuit_does_not_change),
-		cmocka_unit_test(
-		    state_before_override_is_not_restored),
-		cmocka_unit_test(consecutive_failures_count_below_min_volume),
-		cmocka_unit_test(
-		    observed_circuit_closes_when_policy_recovers),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

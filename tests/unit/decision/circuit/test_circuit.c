@@ -5,13 +5,33 @@
 
 /* Closed */
 
-static void
-an_idle_service_never_opens(void **state)
+TEST(retry_storm_opens_despite_invalid_settings)
+{
+	static const char *const agents[] = { "a0", "a1", "a2" };
+	struct fixture w;
+
+	circuit_fixture(&w, CIRCUIT "settings := {\"retries\": -1}\nopen if {\n"
+	    "input.metrics.retry_rate > 0.5; input.metrics.overload_rate > 0.5 }", ROW);
+	for (int i = 0; i < 60 && strcmp(state_of(&w), "closed") == 0; i++) {
+		for (size_t k = 0; k < ARRAY_LEN(agents); k++)
+			fixture_report(&w, agents[k], &(struct metric_bucket){
+			    .key = STR(KEY), .start_s = fixture_now(&w) - 1,
+			    .sums = { .requests = 9, .errors = 9, .retries = 6, .overloads = 9 } });
+		fixture_circuit(&w);
+		assert_non_null(w.result.settings_error);
+		assert_string_equal(fixture_text(&w, fixture_get(w.row, "status"),
+		    "settings_error"), w.result.settings_error);
+	}
+	assert_string_not_equal(state_of(&w), "closed");
+	assert_int_equal(w.result.failure, PIPELINE_OK);
+	fixture_fini(&w);
+}
+
+TEST(an_idle_service_never_opens)
 {
 	struct fixture w;
 	int i;
 
-	UNUSED(state);
 	/* This policy opens unconditionally. */
 	circuit_fixture(&w, CIRCUIT "open := true", ROW);
 	fixture_circuit(&w);
@@ -26,13 +46,11 @@ an_idle_service_never_opens(void **state)
 	fixture_fini(&w);
 }
 
-static void
-too_few_calls_do_not_open(void **state)
+TEST(too_few_calls_do_not_open)
 {
 	struct fixture w;
 	int i;
 
-	UNUSED(state);
 	circuit_fixture(&w, BY_ERRORS, ROW);
 	for (i = 0; i < 100; i++)
 		second(&w, 1, 1, 1);
@@ -40,14 +58,12 @@ too_few_calls_do_not_open(void **state)
 	fixture_fini(&w);
 }
 
-static void
-failures_open_and_record_the_input(void **state)
+TEST(failures_open_and_record_the_input)
 {
 	struct fixture w;
 	struct value row, frozen;
 	int i;
 
-	UNUSED(state);
 	circuit_fixture(&w, BY_ERRORS "settings := {\"custom\": {\"a\": {1}}}", ROW);
 	for (i = 0; i < 60; i++)
 		second(&w, 3, 10, 0);
@@ -80,13 +96,11 @@ timeout_of(struct fixture *w)
 
 /* Client settings can depend on documents and time, so they change without a
  * transition. */
-static void
-client_settings_update_while_closed(void **state)
+TEST(client_settings_update_while_closed)
 {
 	struct fixture w;
 	int i, rows = 0;
 
-	UNUSED(state);
 	circuit_fixture(&w, BY_ERRORS "settings := {\"timeout\": \"900ms\"} if "
 	    "input.metrics.request_rate > 15\n"
 	    "settings := {\"timeout\": \"100ms\"} if "
@@ -112,14 +126,12 @@ client_settings_update_while_closed(void **state)
 	fixture_fini(&w);
 }
 
-static void
-one_failing_agent_of_ten_does_not_open(void **state)
+TEST(one_failing_agent_of_ten_does_not_open)
 {
 	struct fixture w;
 	int i, k;
 	char name[16];
 
-	UNUSED(state);
 	circuit_fixture(&w, BY_ERRORS, ROW);
 	for (i = 0; i < 100; i++) {
 		for (k = 0; k < 10; k++) {
@@ -139,13 +151,11 @@ one_failing_agent_of_ten_does_not_open(void **state)
 	fixture_fini(&w);
 }
 
-static void
-missing_agents_keep_it_closed(void **state)
+TEST(missing_agents_keep_it_closed)
 {
 	struct fixture w;
 	int i;
 
-	UNUSED(state);
 	circuit_fixture(&w, BY_ERRORS, ROW);
 	for (i = 0; i < 30; i++)
 		second(&w, 10, 10, 0);
@@ -155,13 +165,11 @@ missing_agents_keep_it_closed(void **state)
 	fixture_fini(&w);
 }
 
-static void
-a_forced_circuit_stays(void **state)
+TEST(a_forced_circuit_stays)
 {
 	struct fixture w;
 	int i;
 
-	UNUSED(state);
 	circuit_fixture(&w, BY_ERRORS, ROW);
 	w.row = value_object_with(w.arena, w.row, value_string_c("mode"),
 	    value_string_c("forced_closed"));
@@ -173,8 +181,7 @@ a_forced_circuit_stays(void **state)
 }
 
 /* The displayed state is the effective state. */
-static void
-display_shows_the_effective_state(void **state)
+TEST(display_shows_the_effective_state)
 {
 	static const struct {
 		const char *row, *state, *machine, *mode, *share;
@@ -200,7 +207,6 @@ display_shows_the_effective_state(void **state)
 	};
 	struct fixture w;
 
-	UNUSED(state);
 	circuit_fixture(&w, BY_ERRORS, ROW);
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		struct value shown = pipeline_circuit_for_display(w.arena,
@@ -222,15 +228,13 @@ display_shows_the_effective_state(void **state)
 	fixture_fini(&w);
 }
 
-static void
-a_circuit_in_observe_mode_is_decided_and_freezes_nothing(void **state)
+TEST(a_circuit_in_observe_mode_is_decided_and_freezes_nothing)
 {
 	struct fixture w;
 	struct pipeline_tick tick;
 	bool opened = false;
 	int i;
 
-	UNUSED(state);
 	circuit_fixture(&w, BY_ERRORS, ROW);
 	w.row = value_object_with(w.arena, w.row, value_string_c("spec"),
 	    fixture_json(&w, "{\"mode\": \"observe\", \"settings\": {\"min_volume\": 50}, "
@@ -256,8 +260,7 @@ a_circuit_in_observe_mode_is_decided_and_freezes_nothing(void **state)
 
 /* Policy results */
 
-static void
-all_result_forms_are_parsed(void **state)
+TEST(all_result_forms_are_parsed)
 {
 	static const struct {
 		const char *source;
@@ -285,7 +288,6 @@ all_result_forms_are_parsed(void **state)
 		    false },
 	};
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(answers); i++) {
 		struct buf source = { 0 };
 		struct fixture w;
@@ -305,14 +307,12 @@ all_result_forms_are_parsed(void **state)
 	}
 }
 
-static void
-the_only_agent_opens_by_a_percentile(void **state)
+TEST(the_only_agent_opens_by_a_percentile)
 {
 	static const struct hist_pair slow[] = { { 700, 100 } };
 	struct fixture w;
 	int i;
 
-	UNUSED(state);
 	circuit_fixture(&w, CIRCUIT "open := input.metrics.p99_latency_ms > 1000",
 	    ROW);
 	for (i = 0; i < 30 && strcmp(state_of(&w), "closed") == 0; i++) {
@@ -328,13 +328,11 @@ the_only_agent_opens_by_a_percentile(void **state)
 
 /* Open and half-open */
 
-static void
-successful_probes_close_without_reopening(void **state)
+TEST(successful_probes_close_without_reopening)
 {
 	struct fixture w;
 	int i;
 
-	UNUSED(state);
 	circuit_fixture(&w, BY_ERRORS, ROW);
 	half_open_it(&w, 3);
 	assert_int_equal(permits_of(&w, "a0") + permits_of(&w, "a1") +
@@ -357,13 +355,11 @@ successful_probes_close_without_reopening(void **state)
 }
 
 /* A restarted controller can evaluate probes before its window is full. */
-static void
-probes_count_though_the_window_is_not_known_yet(void **state)
+TEST(probes_count_though_the_window_is_not_known_yet)
 {
 	struct fixture w;
 	int i;
 
-	UNUSED(state);
 	circuit_fixture(&w, BY_ERRORS, ROW);
 	w.row = value_object_with(w.arena, w.row, value_string_c("since"),
 	    value_int(w.tick.tick_ns));
@@ -380,12 +376,10 @@ probes_count_though_the_window_is_not_known_yet(void **state)
 	fixture_fini(&w);
 }
 
-static void
-failure_during_ramp_reopens(void **state)
+TEST(failure_during_ramp_reopens)
 {
 	struct fixture w;
 
-	UNUSED(state);
 	circuit_fixture(&w, BY_ERRORS, ROW);
 	half_open_it(&w, 3);
 	probing_second(&w, 3, 3, 0);
@@ -398,14 +392,12 @@ failure_during_ramp_reopens(void **state)
 
 /* Consecutive failures count whole seconds in which all calls failed, per fleet
  * and per agent. */
-static void
-consecutive_failures_are_an_input(void **state)
+TEST(consecutive_failures_are_an_input)
 {
 	struct fixture w;
 	struct value metrics;
 	int i;
 
-	UNUSED(state);
 	circuit_fixture(&w,
 	    CIRCUIT "open := input.metrics.consecutive_failures >= 20", ROW);
 	for (i = 0; i < 40; i++)
@@ -419,12 +411,10 @@ consecutive_failures_are_an_input(void **state)
 }
 
 /* Three agents fail in turn, so none has a streak. */
-static void
-one_agents_run_of_failures_opens_nothing(void **state)
+TEST(one_agents_run_of_failures_opens_nothing)
 {
 	struct fixture w;
 
-	UNUSED(state);
 	circuit_fixture(&w,
 	    CIRCUIT "open := input.metrics.consecutive_failures >= 5", ROW);
 	for (int i = 0; i < 40; i++)
@@ -440,12 +430,10 @@ one_agents_run_of_failures_opens_nothing(void **state)
 	fixture_fini(&w);
 }
 
-static void
-agent_scope_is_not_decided_by_controller(void **state)
+TEST(agent_scope_is_not_decided_by_controller)
 {
 	struct fixture w;
 
-	UNUSED(state);
 	circuit_fixture(&w, BY_ERRORS, ROW);
 	w.row = value_object_with(w.arena, w.row, value_string_c("spec"),
 	    fixture_json(&w, "{\"scope\": \"agent\"}"));
@@ -461,14 +449,12 @@ agent_scope_is_not_decided_by_controller(void **state)
 	fixture_fini(&w);
 }
 
-static void
-probes_that_fail_open_it_for_longer(void **state)
+TEST(probes_that_fail_open_it_for_longer)
 {
 	struct fixture w;
 	int64_t first, next;
 	struct value frozen;
 
-	UNUSED(state);
 	circuit_fixture(&w, BY_ERRORS, ROW);
 	open_it(&w, 3);
 	frozen = fixture_get(w.row, "frozen");
@@ -485,12 +471,10 @@ probes_that_fail_open_it_for_longer(void **state)
 	fixture_fini(&w);
 }
 
-static void
-outcomes_of_another_generation_do_not_count(void **state)
+TEST(outcomes_of_another_generation_do_not_count)
 {
 	struct fixture w;
 
-	UNUSED(state);
 	circuit_fixture(&w, BY_ERRORS, ROW);
 	half_open_it(&w, 3);
 	fixture_report(&w, "a0", &(struct metric_bucket){ .key = STR(KEY),
@@ -501,13 +485,11 @@ outcomes_of_another_generation_do_not_count(void **state)
 	fixture_fini(&w);
 }
 
-static void
-probe_outcomes_are_capped_at_permits(void **state)
+TEST(probe_outcomes_are_capped_at_permits)
 {
 	struct fixture w;
 	uint64_t generation;
 
-	UNUSED(state);
 	circuit_fixture(&w, BY_ERRORS, ROW);
 	half_open_it(&w, 10);
 	generation = (uint64_t)fixture_int(w.row, "generation");
@@ -524,13 +506,11 @@ probe_outcomes_are_capped_at_permits(void **state)
 	fixture_fini(&w);
 }
 
-static void
-probes_that_never_answer_open_it_again(void **state)
+TEST(probes_that_never_answer_open_it_again)
 {
 	struct fixture w;
 	int i;
 
-	UNUSED(state);
 	circuit_fixture(&w, BY_ERRORS, ROW);
 	half_open_it(&w, 3);
 	for (i = 0; i < 15 && strcmp(state_of(&w), "half_open") == 0; i++)
@@ -541,13 +521,11 @@ probes_that_never_answer_open_it_again(void **state)
 
 /* In random histories the permits never exceed the setting, and a circuit with
  * demand never stays half-open. */
-static void
-histories_keep_permits_and_never_lock(void **state)
+TEST(histories_keep_permits_and_never_lock)
 {
 	enum { SEEDS = 30, SECONDS = 200, AGENTS = 40 };
 	uint64_t opens = 0, generations = 0;
 
-	UNUSED(state);
 	for (uint64_t seed = 1; seed <= SEEDS; seed++) {
 		struct fixture w;
 		struct rng rng;
@@ -589,14 +567,12 @@ histories_keep_permits_and_never_lock(void **state)
 	assert_true(opens > SEEDS && generations > SEEDS);
 }
 
-static void
-a_thousand_agents_share_the_permits_of_one_fleet(void **state)
+TEST(a_thousand_agents_share_the_permits_of_one_fleet)
 {
 	struct fixture w;
 	struct value agents;
 	int64_t total = 0;
 
-	UNUSED(state);
 	circuit_fixture(&w, BY_ERRORS, ROW);
 	half_open_it(&w, 1000);
 	agents = fixture_get(fixture_get(w.row, "permits"), "agents");
@@ -607,31 +583,12 @@ a_thousand_agents_share_the_permits_of_one_fleet(void **state)
 	fixture_fini(&w);
 }
 
-static void
-healthy_closed_circuit_writes_nothing(void **state)
-{
-	struct fixture w;
-	int i, rows = 0;
-
-	UNUSED(state);
-	circuit_fixture(&w, BY_ERRORS, ROW);
-	for (i = 0; i < 120; i++) {
-		second(&w, 5, 10, 0);
-		rows += value_defined(w.result.row);
-	}
-	/* The first row records the version. */
-	assert_int_equal(rows, 1);
-	fixture_fini(&w);
-}
-
 /* Here `allow` is meant for requests, and is false without one. */
-static void
-an_undefined_verdict_does_not_fall_back_to_allow(void **state)
+TEST(an_undefined_verdict_does_not_fall_back_to_allow)
 {
 	struct fixture w;
 	int i;
 
-	UNUSED(state);
 	circuit_fixture(&w, CIRCUIT "open if input.metrics.error_rate > 0.5\n"
 	    "default allow := false\nallow if input.request.role == \"x\"\n",
 	    ROW);
@@ -658,13 +615,11 @@ slow_second(struct fixture *w, uint64_t ok, double us)
 }
 
 /* The slow calls share a ten-second histogram with calls after the close. */
-static void
-slow_calls_that_opened_it_do_not_open_it_again(void **state)
+TEST(slow_calls_that_opened_it_do_not_open_it_again)
 {
 	struct fixture w;
 	int i;
 
-	UNUSED(state);
 	circuit_fixture(&w, CIRCUIT "open if input.metrics.p99_latency_ms > "
 	    "1000\nelse := false if input.metrics.error_rate >= 0\n", ROW);
 	for (i = 0; i < 60 && strcmp(state_of(&w), "open") != 0; i++)
@@ -683,6 +638,21 @@ slow_calls_that_opened_it_do_not_open_it_again(void **state)
 	fixture_fini(&w);
 }
 
+TEST(healthy_closed_circuit_writes_nothing)
+{
+	struct fixture w;
+	int i, rows = 0;
+
+	circuit_fixture(&w, BY_ERRORS, ROW);
+	for (i = 0; i < 120; i++) {
+		second(&w, 5, 10, 0);
+		rows += value_defined(w.result.row);
+	}
+	/* The first row records the version. */
+	assert_int_equal(rows, 1);
+	fixture_fini(&w);
+}
+
 static void
 expect_why(struct fixture *w, const char *part)
 {
@@ -695,13 +665,11 @@ expect_why(struct fixture *w, const char *part)
 }
 
 /* An explanation is available even without a recorded decision. */
-static void
-explanation_describes_each_state(void **state)
+TEST(explanation_describes_each_state)
 {
 	struct fixture w;
 	int i;
 
-	UNUSED(state);
 	circuit_fixture(&w, BY_ERRORS, ROW);
 	second(&w, 3, 1, 1);
 	assert_false(value_defined(w.result.explanation));
@@ -727,14 +695,80 @@ explanation_describes_each_state(void **state)
 	fixture_fini(&w);
 }
 
-static void
-override_expires_at_first_tick_after_its_end(void **state)
+TEST(ineffective_trial_is_recorded_once)
+{
+	struct fixture w;
+	int i, rows = 0, half_open = 0;
+
+	circuit_fixture(&w, BY_ERRORS, ROW);
+	for (i = 0; i < 600; i++) {
+		second(&w, 3, 20, 3);
+		assert_string_not_equal(state_of(&w), "open");
+		half_open += strcmp(state_of(&w), "half_open") == 0;
+		rows += value_defined(w.result.row);
+	}
+	assert_in_range(half_open, 8, 22);
+	assert_in_range(rows, 1, 4);
+	assert_string_equal(w.result.limited_by, "no_help");
+	assert_string_equal(fixture_text(&w, fixture_get(w.row, "status"), "limited_by"),
+	    "no_help");
+	assert_non_null(strstr(fixture_text(&w, w.row, "reason"),
+	    "rejecting calls does not help: 15% fail, "));
+	w.tick.explain = true;
+	second(&w, 3, 20, 3);
+	expect_why(&w, "rejecting calls did not help (15% still failed); no "
+	    "new trial before 2023-");
+	fixture_fini(&w);
+}
+
+TEST(share_is_published_and_explained)
+{
+	struct fixture w;
+	struct value permits;
+	int i;
+
+	circuit_fixture(&w, CIRCUIT "admit := 0.4 if input.metrics.error_rate >= "
+	    "0.1\nopen := false", ROW);
+	for (i = 0; i < 60 && strcmp(state_of(&w), "closed") == 0; i++)
+		second(&w, 3, 10, 3);
+	assert_string_equal(state_of(&w), "half_open");
+	permits = fixture_get(w.row, "permits");
+	assert_int_equal(fixture_int(permits, "share"), 40);
+	assert_false(value_defined(fixture_get(permits, "agents")));
+	w.tick.explain = true;
+	second(&w, 3, 10, 3);
+	expect_why(&w, "40% of calls are admitted, as set by the policy; ");
+	for (i = 0; i < 60 && strcmp(state_of(&w), "closed") != 0; i++)
+		second(&w, 3, 10, 0);
+	assert_string_equal(state_of(&w), "closed");
+	fixture_fini(&w);
+}
+
+/* With only scraped counters there are no probes, so the calls since half-open
+ * count. */
+TEST(calls_serve_as_probes_without_admission_checks)
+{
+	struct fixture w;
+	int i;
+
+	circuit_fixture(&w, BY_ERRORS, ROW);
+	open_it(&w, 3);
+	for (i = 0; i < 60; i++) {
+		second(&w, 3, 10, 9);
+		assert_string_not_equal(state_of(&w), "closed");
+	}
+	for (i = 0; i < 60 && strcmp(state_of(&w), "closed") != 0; i++)
+		second(&w, 3, 10, 0);
+	assert_string_equal(state_of(&w), "closed");
+	fixture_fini(&w);
+}
+
+TEST(override_expires_at_first_tick_after_its_end)
 {
 	struct fixture w;
 	struct value row;
 	int i;
 
-	UNUSED(state);
 	circuit_fixture(&w, BY_ERRORS, "{\"key\": \"" KEY "\", "
 	    "\"revision\": 3, \"state\": \"closed\", \"since\": "
 	    "1600000000000000000, \"mode\": \"forced_closed\", "
@@ -758,12 +792,10 @@ override_expires_at_first_tick_after_its_end(void **state)
 }
 
 /* Otherwise listings would show the circuit as forced forever. */
-static void
-removed_override_is_recorded(void **state)
+TEST(removed_override_is_recorded)
 {
 	struct fixture w;
 
-	UNUSED(state);
 	circuit_fixture(&w, BY_ERRORS, "{\"key\": \"" KEY "\", "
 	    "\"revision\": 5, \"state\": \"closed\", \"since\": "
 	    "1600000000000000000, \"mode\": \"auto\", \"version\": 1, "
@@ -788,111 +820,11 @@ removed_override_is_recorded(void **state)
 
 /* Load shedding */
 
-static void
-ineffective_trial_is_recorded_once(void **state)
-{
-	struct fixture w;
-	int i, rows = 0, half_open = 0;
-
-	UNUSED(state);
-	circuit_fixture(&w, BY_ERRORS, ROW);
-	for (i = 0; i < 600; i++) {
-		second(&w, 3, 20, 3);
-		assert_string_not_equal(state_of(&w), "open");
-		half_open += strcmp(state_of(&w), "half_open") == 0;
-		rows += value_defined(w.result.row);
-	}
-	assert_in_range(half_open, 8, 22);
-	assert_in_range(rows, 1, 4);
-	assert_string_equal(w.result.limited_by, "no_help");
-	assert_string_equal(fixture_text(&w, fixture_get(w.row, "status"), "limited_by"),
-	    "no_help");
-	assert_non_null(strstr(fixture_text(&w, w.row, "reason"),
-	    "rejecting calls does not help: 15% fail, "));
-	w.tick.explain = true;
-	second(&w, 3, 20, 3);
-	expect_why(&w, "rejecting calls did not help (15% still failed); no "
-	    "new trial before 2023-");
-	fixture_fini(&w);
-}
-
-static void
-share_is_published_and_explained(void **state)
-{
-	struct fixture w;
-	struct value permits;
-	int i;
-
-	UNUSED(state);
-	circuit_fixture(&w, CIRCUIT "admit := 0.4 if input.metrics.error_rate >= "
-	    "0.1\nopen := false", ROW);
-	for (i = 0; i < 60 && strcmp(state_of(&w), "closed") == 0; i++)
-		second(&w, 3, 10, 3);
-	assert_string_equal(state_of(&w), "half_open");
-	permits = fixture_get(w.row, "permits");
-	assert_int_equal(fixture_int(permits, "share"), 40);
-	assert_false(value_defined(fixture_get(permits, "agents")));
-	w.tick.explain = true;
-	second(&w, 3, 10, 3);
-	expect_why(&w, "40% of calls are admitted, as set by the policy; ");
-	for (i = 0; i < 60 && strcmp(state_of(&w), "closed") != 0; i++)
-		second(&w, 3, 10, 0);
-	assert_string_equal(state_of(&w), "closed");
-	fixture_fini(&w);
-}
-
-/* With only scraped counters there are no probes, so the calls since half-open
- * count. */
-static void
-calls_serve_as_probes_without_admission_checks(void **state)
-{
-	struct fixture w;
-	int i;
-
-	UNUSED(state);
-	circuit_fixture(&w, BY_ERRORS, ROW);
-	open_it(&w, 3);
-	for (i = 0; i < 60; i++) {
-		second(&w, 3, 10, 9);
-		assert_string_not_equal(state_of(&w), "closed");
-	}
-	for (i = 0; i < 60 && strcmp(state_of(&w), "closed") != 0; i++)
-		second(&w, 3, 10, 0);
-	assert_string_equal(state_of(&w), "closed");
-	fixture_fini(&w);
-}
-
-static void
-retry_storm_opens_despite_invalid_settings(void **state)
-{
-	static const char *const agents[] = { "a0", "a1", "a2" };
-	struct fixture w;
-
-	UNUSED(state);
-	circuit_fixture(&w, CIRCUIT "settings := {\"retries\": -1}\nopen if {\n"
-	    "input.metrics.retry_rate > 0.5; input.metrics.overload_rate > 0.5 }", ROW);
-	for (int i = 0; i < 60 && strcmp(state_of(&w), "closed") == 0; i++) {
-		for (size_t k = 0; k < ARRAY_LEN(agents); k++)
-			fixture_report(&w, agents[k], &(struct metric_bucket){
-			    .key = STR(KEY), .start_s = fixture_now(&w) - 1,
-			    .sums = { .requests = 9, .errors = 9, .retries = 6, .overloads = 9 } });
-		fixture_circuit(&w);
-		assert_non_null(w.result.settings_error);
-		assert_string_equal(fixture_text(&w, fixture_get(w.row, "status"),
-		    "settings_error"), w.result.settings_error);
-	}
-	assert_string_not_equal(state_of(&w), "closed");
-	assert_int_equal(w.result.failure, PIPELINE_OK);
-	fixture_fini(&w);
-}
-
-static void
-hang_opens_after_an_explained_wait(void **state)
+TEST(hang_opens_after_an_explained_wait)
 {
 	const struct generation_flow hung = { .flow = { .admitted = 200, .late = 200 } };
 	struct fixture w;
 
-	UNUSED(state);
 	circuit_fixture(&w, CIRCUIT "open := input.metrics.slow_rate >= 0.5", ROW);
 	w.tick.explain = true;
 	for (int i = 0; i < 50; i++)
@@ -907,56 +839,4 @@ hang_opens_after_an_explained_wait(void **state)
 	}
 	assert_string_equal(state_of(&w), "open");
 	fixture_fini(&w);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(retry_storm_opens_despite_invalid_settings),
-		cmocka_unit_test(an_idle_service_never_opens),
-		cmocka_unit_test(too_few_calls_do_not_open),
-		cmocka_unit_test(
-		    failures_open_and_record_the_input),
-		cmocka_unit_test(
-		    client_settings_update_while_closed),
-		cmocka_unit_test(one_failing_agent_of_ten_does_not_open),
-		cmocka_unit_test(missing_agents_keep_it_closed),
-		cmocka_unit_test(a_forced_circuit_stays),
-		cmocka_unit_test(display_shows_the_effective_state),
-		cmocka_unit_test(
-		    a_circuit_in_observe_mode_is_decided_and_freezes_nothing),
-		cmocka_unit_test(all_result_forms_are_parsed),
-		cmocka_unit_test(the_only_agent_opens_by_a_percentile),
-		cmocka_unit_test(
-		    successful_probes_close_without_reopening),
-		cmocka_unit_test(
-		    probes_count_though_the_window_is_not_known_yet),
-		cmocka_unit_test(failure_during_ramp_reopens),
-		cmocka_unit_test(consecutive_failures_are_an_input),
-		cmocka_unit_test(one_agents_run_of_failures_opens_nothing),
-		cmocka_unit_test(
-		    agent_scope_is_not_decided_by_controller),
-		cmocka_unit_test(probes_that_fail_open_it_for_longer),
-		cmocka_unit_test(outcomes_of_another_generation_do_not_count),
-		cmocka_unit_test(
-		    probe_outcomes_are_capped_at_permits),
-		cmocka_unit_test(probes_that_never_answer_open_it_again),
-		cmocka_unit_test(histories_keep_permits_and_never_lock),
-		cmocka_unit_test(
-		    a_thousand_agents_share_the_permits_of_one_fleet),
-		cmocka_unit_test(an_undefined_verdict_does_not_fall_back_to_allow),
-		cmocka_unit_test(slow_calls_that_opened_it_do_not_open_it_again),
-		cmocka_unit_test(healthy_closed_circuit_writes_nothing),
-		cmocka_unit_test(explanation_describes_each_state),
-		cmocka_unit_test(ineffective_trial_is_recorded_once),
-		cmocka_unit_test(share_is_published_and_explained),
-		cmocka_unit_test(calls_serve_as_probes_without_admission_checks),
-		cmocka_unit_test(
-		    override_expires_at_first_tick_after_its_end),
-		cmocka_unit_test(removed_override_is_recorded),
-		cmocka_unit_test(hang_opens_after_an_explained_wait),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -45,8 +45,7 @@ set_field(struct fixture *w, const char *name, const char *json)
 	w->row = value_object_with(w->arena, w->row, value_string_c(name), fixture_json(w, json));
 }
 
-static void
-reason_names_the_deciding_comparison(void **state)
+TEST(reason_names_the_deciding_comparison)
 {
 #define RATE "input.metrics.error_rate"
 	static const struct {
@@ -74,7 +73,6 @@ reason_names_the_deciding_comparison(void **state)
 	struct arena *arena = arena_new();
 	struct fixture w;
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		circuit_fixture(&w, arena_printf(arena, CIRCUIT "%s", cases[i].policy),
 		    ROW_WITH(THRESHOLD));
@@ -87,8 +85,7 @@ reason_names_the_deciding_comparison(void **state)
 	arena_free(arena);
 }
 
-static void
-threshold_comes_from_spec_then_policy_then_default(void **state)
+TEST(threshold_comes_from_spec_then_policy_then_default)
 {
 	static const struct {
 		const char *policy, *row;
@@ -105,7 +102,6 @@ threshold_comes_from_spec_then_policy_then_default(void **state)
 	};
 	struct fixture w;
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		circuit_fixture(&w, cases[i].policy, cases[i].row);
 		fail_until_tripped(&w, cases[i].percent);
@@ -114,12 +110,10 @@ threshold_comes_from_spec_then_policy_then_default(void **state)
 	}
 }
 
-static void
-threshold_opens_on_a_hang_unless_error_percent_is_set(void **state)
+TEST(threshold_opens_on_a_hang_unless_error_percent_is_set)
 {
 	struct fixture w;
 
-	UNUSED(state);
 	for (int set = 0; set < 2; set++) {
 		circuit_fixture(&w, NULL, set ? ROW_WITH(THRESHOLD ", \"error_percent\": 10") :
 		    ROW_WITH(THRESHOLD));
@@ -136,15 +130,13 @@ threshold_opens_on_a_hang_unless_error_percent_is_set(void **state)
 	}
 }
 
-static void
-threshold_outage_is_one_incident_and_never_sheds(void **state)
+TEST(threshold_outage_is_one_incident_and_never_sheds)
 {
 	struct row_incident incident;
 	unsigned logged = 0;
 	struct fixture w;
 	int64_t start;
 
-	UNUSED(state);
 	circuit_fixture(&w, BY_ERRORS, ROW_WITH(THRESHOLD));
 	fail_until_tripped(&w, 40);
 	assert_int_equal(w.result.transition, TRANSITION_TRIP);
@@ -173,12 +165,10 @@ threshold_outage_is_one_incident_and_never_sheds(void **state)
 	fixture_fini(&w);
 }
 
-static void
-switch_to_threshold_ends_shedding(void **state)
+TEST(switch_to_threshold_ends_shedding)
 {
 	struct fixture w;
 
-	UNUSED(state);
 	circuit_fixture(&w, CIRCUIT "admit := 0.3", ROW_WITH(""));
 	fail_until_tripped(&w, 40);
 	assert_string_equal(state_of(&w), "half_open");
@@ -188,12 +178,10 @@ switch_to_threshold_ends_shedding(void **state)
 	fixture_fini(&w);
 }
 
-static void
-override_ends_an_incident_and_observe_mode_has_none(void **state)
+TEST(override_ends_an_incident_and_observe_mode_has_none)
 {
 	struct fixture w;
 
-	UNUSED(state);
 	circuit_fixture(&w, NULL, ROW_WITH(THRESHOLD));
 	fail_until_tripped(&w, 40);
 	set_field(&w, "mode", "\"forced_closed\"");
@@ -228,12 +216,10 @@ trip_it(struct fixture *w, const char *row)
 	assert_string_equal(state_of(w), "open");
 }
 
-static void
-threshold_strategy_probes_in_rounds_after_a_trip(void **state)
+TEST(threshold_strategy_probes_in_rounds_after_a_trip)
 {
 	struct fixture w;
 
-	UNUSED(state);
 	trip_it(&w, "{\"key\": \"" KEY "\", \"revision\": 3, \"state\": \"closed\", "
 	    "\"mode\": \"auto\", \"spec\": {\"strategy\": \"threshold\"}}");
 	assert_int_equal(permits_of(&w, "a0"), 0);
@@ -246,12 +232,10 @@ threshold_strategy_probes_in_rounds_after_a_trip(void **state)
 	fixture_fini(&w);
 }
 
-static void
-turn_of_a_departed_agent_is_reassigned(void **state)
+TEST(turn_of_a_departed_agent_is_reassigned)
 {
 	struct fixture w;
 
-	UNUSED(state);
 	trip_it(&w, "{\"key\": \"" KEY "\", \"revision\": 3, \"state\": \"closed\", "
 	    "\"mode\": \"auto\", \"spec\": {}}");
 	assert_int_equal(permits_of(&w, "a0"), 1);
@@ -262,21 +246,4 @@ turn_of_a_departed_agent_is_reassigned(void **state)
 	}
 	assert_int_equal(permits_of(&w, "new"), 1);
 	fixture_fini(&w);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(reason_names_the_deciding_comparison),
-		cmocka_unit_test(threshold_comes_from_spec_then_policy_then_default),
-		cmocka_unit_test(threshold_opens_on_a_hang_unless_error_percent_is_set),
-		cmocka_unit_test(threshold_outage_is_one_incident_and_never_sheds),
-		cmocka_unit_test(switch_to_threshold_ends_shedding),
-		cmocka_unit_test(override_ends_an_incident_and_observe_mode_has_none),
-		cmocka_unit_test(threshold_strategy_probes_in_rounds_after_a_trip),
-		cmocka_unit_test(turn_of_a_departed_agent_is_reassigned),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

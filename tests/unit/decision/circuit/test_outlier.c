@@ -71,14 +71,12 @@ count_open(struct fixture *w)
 	return n;
 }
 
-static void
-outlier_is_ejected(void **state)
+TEST(outlier_is_ejected)
 {
 	const uint64_t bad[INSTANCES] = { [3] = 10 }, no_failures[INSTANCES] = { 0 };
 	struct fixture w;
 	int i;
 
-	UNUSED(state);
 	circuit_fixture(&w, BY_ERRORS, EACH(""));
 	for (i = 0; i < 20 && count_open(&w) == 0; i++)
 		called(&w, bad);
@@ -99,13 +97,11 @@ outlier_is_ejected(void **state)
 	fixture_fini(&w);
 }
 
-static void
-at_most_a_third_are_ejected(void **state)
+TEST(at_most_a_third_are_ejected)
 {
 	const uint64_t bad[INSTANCES] = { 6, 7, 8 };
 	struct fixture w;
 
-	UNUSED(state);
 	circuit_fixture(&w, BY_ERRORS, EACH("\"max_ejection_percent\": 30"));
 	for (int i = 0; i < 10; i++) {
 		called(&w, bad);
@@ -119,14 +115,12 @@ at_most_a_third_are_ejected(void **state)
 
 /* The ejection limit is reported, and the service's circuit stays closed for
  * the healthy instances. */
-static void
-healthy_instances_are_called_if_half_fail(void **state)
+TEST(healthy_instances_are_called_if_half_fail)
 {
 	const uint64_t bad[INSTANCES] = { 10, 0, 10, 0, 10, 0, 10 };
 	struct fixture w;
 	unsigned n_published = 0, held = 0;
 
-	UNUSED(state);
 	circuit_fixture(&w, BY_ERRORS, EACH(""));
 	for (int i = 0; i < 120; i++) {
 		called(&w, bad);
@@ -145,12 +139,10 @@ healthy_instances_are_called_if_half_fail(void **state)
 }
 
 /* Earlier successes hide the outliers for a few seconds. */
-static void
-new_outliers_do_not_open_the_service(void **state)
+TEST(new_outliers_do_not_open_the_service)
 {
 	const uint64_t no_failures[INSTANCES] = { 0 };
 
-	UNUSED(state);
 	for (unsigned n = 1; n <= 4; n++) {
 		uint64_t bad[INSTANCES] = { 0 };
 		struct fixture w;
@@ -172,14 +164,12 @@ new_outliers_do_not_open_the_service(void **state)
 }
 
 /* Without calls, the instance's breaker would stay open forever. */
-static void
-uncalled_instance_is_removed(void **state)
+TEST(uncalled_instance_is_removed)
 {
 	const uint64_t bad[INSTANCES] = { [3] = 10 };
 	struct fixture w;
 	int i;
 
-	UNUSED(state);
 	circuit_fixture(&w, BY_ERRORS, EACH(""));
 	for (i = 0; i < WINDOW_EXPECTED_S; i++)
 		called(&w, bad);
@@ -200,14 +190,12 @@ uncalled_instance_is_removed(void **state)
 }
 
 /* A service-wide failure is not attributed to instances. */
-static void
-service_wide_failure_ejects_nothing(void **state)
+TEST(service_wide_failure_ejects_nothing)
 {
 	const uint64_t bad[INSTANCES] = { 9, 10, 9, 10, 9, 10, 9 };
 	struct fixture w;
 	int i;
 
-	UNUSED(state);
 	circuit_fixture(&w, BY_ERRORS, EACH(""));
 	for (i = 0; i < 30 && strcmp(state_of(&w), "closed") == 0; i++) {
 		called(&w, bad);
@@ -219,13 +207,11 @@ service_wide_failure_ejects_nothing(void **state)
 
 /* Half of the calls fail at any load, so the circuit is half-open but rejects
  * nothing. */
-static void
-outlier_is_ejected_after_ineffective_trial(void **state)
+TEST(outlier_is_ejected_after_ineffective_trial)
 {
 	const uint64_t bad[INSTANCES] = { 5, 5, 5, 10, 5, 5, 5 };
 	struct fixture w;
 
-	UNUSED(state);
 	circuit_fixture(&w, BY_ERRORS, "{\"key\": \"" KEY "\", \"revision\": 3,"
 	    " \"state\": \"half_open\", \"mode\": \"auto\","
 	    " \"since\": 1699999990000000000, \"generation\": 5,"
@@ -243,14 +229,12 @@ outlier_is_ejected_after_ineffective_trial(void **state)
 	fixture_fini(&w);
 }
 
-static void
-ejected_instances_return_if_service_fails(void **state)
+TEST(ejected_instances_return_if_service_fails)
 {
 	const uint64_t one[INSTANCES] = { [3] = 10 };
 	const uint64_t bad[INSTANCES] = { 9, 9, 9, 9, 9, 9, 9 };
 	struct fixture w;
 
-	UNUSED(state);
 	circuit_fixture(&w, BY_ERRORS, EACH(""));
 	for (int i = 0; i < 20 && count_open(&w) == 0; i++)
 		called(&w, one);
@@ -260,24 +244,4 @@ ejected_instances_return_if_service_fails(void **state)
 	assert_string_not_equal(state_of(&w), "closed");
 	assert_int_equal(count_open(&w), 0);
 	fixture_fini(&w);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(outlier_is_ejected),
-		cmocka_unit_test(at_most_a_third_are_ejected),
-		cmocka_unit_test(healthy_instances_are_called_if_half_fail),
-		cmocka_unit_test(
-		    new_outliers_do_not_open_the_service),
-		cmocka_unit_test(uncalled_instance_is_removed),
-		cmocka_unit_test(service_wide_failure_ejects_nothing),
-		cmocka_unit_test(
-		    outlier_is_ejected_after_ineffective_trial),
-		cmocka_unit_test(
-		    ejected_instances_return_if_service_fails),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -57,14 +57,12 @@ zone_state(struct fixture *w, const char *zone)
 	    "state");
 }
 
-static void
-a_zone_that_fails_is_open_for_its_own_agents_only(void **state)
+TEST(a_zone_that_fails_is_open_for_its_own_agents_only)
 {
 	struct value zone;
 	struct fixture w;
 	int i;
 
-	UNUSED(state);
 	circuit_fixture(&w, BY_ERRORS, ZONED);
 	for (i = 0; i < 60 && strcmp(zone_state(&w, "b"), "open") != 0; i++)
 		zoned_second(&w, 0, 10, 0);
@@ -92,13 +90,11 @@ a_zone_that_fails_is_open_for_its_own_agents_only(void **state)
 }
 
 /* Like a new circuit, a new zone uses the calls since it was created. */
-static void
-a_new_zone_need_not_wait_for_a_whole_window(void **state)
+TEST(a_new_zone_need_not_wait_for_a_whole_window)
 {
 	struct fixture w;
 	int i;
 
-	UNUSED(state);
 	circuit_fixture(&w, BY_ERRORS, ZONED);
 	w.row = value_object_with(w.arena, w.row, value_string_c("since"),
 	    value_int(w.tick.tick_ns));
@@ -110,13 +106,11 @@ a_new_zone_need_not_wait_for_a_whole_window(void **state)
 	fixture_fini(&w);
 }
 
-static void
-agents_without_a_zone_share_one_breaker(void **state)
+TEST(agents_without_a_zone_share_one_breaker)
 {
 	struct fixture w;
 	int i;
 
-	UNUSED(state);
 	circuit_fixture(&w, BY_ERRORS, ZONED);
 	for (i = 0; i < 60 && strcmp(state_of(&w), "open") != 0; i++)
 		zoned_second(&w, 0, 0, 10);
@@ -139,12 +133,10 @@ second_zone(struct fixture *w, const char *policy)
 	return zone_state(w, "a");
 }
 
-static void
-a_policy_sees_all_zones(void **state)
+TEST(a_policy_sees_all_zones)
 {
 	struct fixture w;
 
-	UNUSED(state);
 	assert_string_equal(second_zone(&w, BY_ERRORS), "open");
 	fixture_fini(&w);
 	/* This policy allows only one open zone. */
@@ -156,13 +148,11 @@ a_policy_sees_all_zones(void **state)
 	fixture_fini(&w);
 }
 
-static void
-zone_without_agents_is_closed(void **state)
+TEST(zone_without_agents_is_closed)
 {
 	struct fixture w;
 	int i;
 
-	UNUSED(state);
 	circuit_fixture(&w, BY_ERRORS, ZONED);
 	for (i = 0; i < 60 && strcmp(zone_state(&w, "b"), "open") != 0; i++)
 		zoned_second(&w, 0, 10, 0);
@@ -173,18 +163,4 @@ zone_without_agents_is_closed(void **state)
 	}
 	assert_string_equal(zone_state(&w, "b"), "closed");
 	fixture_fini(&w);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_zone_that_fails_is_open_for_its_own_agents_only),
-		cmocka_unit_test(a_new_zone_need_not_wait_for_a_whole_window),
-		cmocka_unit_test(agents_without_a_zone_share_one_breaker),
-		cmocka_unit_test(a_policy_sees_all_zones),
-		cmocka_unit_test(zone_without_agents_is_closed),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,22 +1,14 @@
 /* Tests of the shared service models. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "base/rng.h"
 #include "decision/driver/service.h"
+#include "unit/harness.h"
 
 /* The reference keeps a start time for each replica, and removes the newest first. */
-static void
-each_replica_is_ready_after_its_own_startup(void **state)
+TEST(each_replica_is_ready_after_its_own_startup)
 {
 	enum { REPLICAS = 20 };
 	struct rng rng;
 
-	UNUSED(state);
 	rng_seed(&rng, 1);
 	for (int64_t startup = 0; startup < 100; startup += 3) {
 		struct replica_set set = { .size = 5, .ready = 5 };
@@ -37,12 +29,10 @@ each_replica_is_ready_after_its_own_startup(void **state)
 	}
 }
 
-static void
-range_covers_only_the_startup_time(void **state)
+TEST(range_covers_only_the_startup_time)
 {
 	struct replica_set set = { .size = 1, .ready = 1 };
 
-	UNUSED(state);
 	replica_set_resize(&set, 9, 10, 60);
 	replica_set_resize(&set, 4, 20, 60);
 	assert_int_equal(replica_set_range(&set, 9).low, 1);
@@ -53,14 +43,12 @@ range_covers_only_the_startup_time(void **state)
 	replica_set_fini(&set);
 }
 
-static void
-overload_without_a_backlog_is_dropped_at_once(void **state)
+TEST(overload_without_a_backlog_is_dropped_at_once)
 {
 	struct fluid_service service = { .step_s = 5, .capacity = 8, .idle_min = 0.125,
 		.replicas = { 2, 2 } };
 	struct fluid_step step = fluid_service_step(&service, 20, 1);
 
-	UNUSED(state);
 	assert_true(step.served == 16 && step.dropped == 4 && step.cpu == 1);
 	assert_true(step.backlog_s == 0 && step.response_s == 1);
 	step = fluid_service_step(&service, 8, 1);
@@ -68,15 +56,13 @@ overload_without_a_backlog_is_dropped_at_once(void **state)
 	assert_true(step.response_s == 0.25);
 }
 
-static void
-every_request_is_served_dropped_or_queued(void **state)
+TEST(every_request_is_served_dropped_or_queued)
 {
 	struct fluid_service service = { .step_s = 5, .startup_s = 30, .capacity = 50,
 		.backlog_max_s = 3, .idle_min = 0.02, .replicas = { 4, 4 } };
 	double queued = 0;
 	struct rng rng;
 
-	UNUSED(state);
 	rng_seed(&rng, 1);
 	for (int i = 0; i < 1000; i++) {
 		struct fluid_step step = fluid_service_step(&service, 200 * rng_double(&rng), 1);
@@ -88,17 +74,4 @@ every_request_is_served_dropped_or_queued(void **state)
 		fluid_service_resize(&service, (unsigned)rng_below(&rng, 8));
 	}
 	replica_set_fini(&service.replicas);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(each_replica_is_ready_after_its_own_startup),
-		cmocka_unit_test(range_covers_only_the_startup_time),
-		cmocka_unit_test(overload_without_a_backlog_is_dropped_at_once),
-		cmocka_unit_test(every_request_is_served_dropped_or_queued),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,15 +1,10 @@
 /* Tests the forecaster in a closed loop with a service of M/M/1 replicas. */
 #include <math.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdlib.h>
-
-#include <cmocka.h>
 
 #include "decision/forecast/forecast.h"
 #include "decision/forecast/internal.h"
+#include "unit/harness.h"
 
 enum {
 	BEGIN_S = 20000 * 86400,
@@ -117,12 +112,10 @@ run_hourly_bursts(struct service *s, int hours)
 	}
 }
 
-static void
-hourly_burst_is_anticipated(void **state)
+TEST(hourly_burst_is_anticipated)
 {
 	struct service s = service_new(6);
 
-	UNUSED(state);
 	run_hourly_bursts(&s, 1);
 	assert_true(s.dropped > 0.02 * s.offered);
 	run_hourly_bursts(&s, 7);
@@ -135,12 +128,10 @@ hourly_burst_is_anticipated(void **state)
 	mem_free(s.forecaster);
 }
 
-static void
-daily_step_is_anticipated_on_the_third_day(void **state)
+TEST(daily_step_is_anticipated_on_the_third_day)
 {
 	struct service s = service_new(6);
 
-	UNUSED(state);
 	for (int day = 1; day <= 4; day++) {
 		run(&s, 200, 9 * HOUR);
 		s.dropped = 0;
@@ -151,12 +142,10 @@ daily_step_is_anticipated_on_the_third_day(void **state)
 	mem_free(s.forecaster);
 }
 
-static void
-single_step_is_not_expected_again(void **state)
+TEST(single_step_is_not_expected_again)
 {
 	struct service s = service_new(6);
 
-	UNUSED(state);
 	run(&s, 200, 9 * HOUR);
 	run(&s, 800, HOUR);
 	run(&s, 200, 22 * HOUR);
@@ -166,13 +155,11 @@ single_step_is_not_expected_again(void **state)
 	mem_free(s.forecaster);
 }
 
-static void
-checkpoint_keeps_the_profiles(void **state)
+TEST(checkpoint_keeps_the_profiles)
 {
 	struct service s = service_new(6);
 	struct buf text = { 0 }, again = { 0 };
 
-	UNUSED(state);
 	run_hourly_bursts(&s, 10);
 	forecaster_encode(s.forecaster, &text);
 	assert_in_range(text.len, 1, FORECAST_CHECKPOINT_MAX);
@@ -191,13 +178,11 @@ checkpoint_keeps_the_profiles(void **state)
 }
 
 /* The noisier the load, the more the profiles are rounded. */
-static void
-checkpoint_of_a_noisy_day_fits_and_keeps_the_profile(void **state)
+TEST(checkpoint_of_a_noisy_day_fits_and_keeps_the_profile)
 {
 	static const double noises[] = { 0.01, 0.2, 1 }, tolerances[] = { 0, 0.002, 0.008 };
 	struct rng rng;
 
-	UNUSED(state);
 	rng_seed(&rng, 1);
 	for (size_t k = 0; k < ARRAY_LEN(noises); k++) {
 		struct forecaster *learned = forecaster_new(), *restored = forecaster_new();
@@ -226,13 +211,11 @@ checkpoint_of_a_noisy_day_fits_and_keeps_the_profile(void **state)
 	}
 }
 
-static void
-damaged_checkpoint_is_rejected_or_harmless(void **state)
+TEST(damaged_checkpoint_is_rejected_or_harmless)
 {
 	struct service s = service_new(6);
 	struct buf text = { 0 };
 
-	UNUSED(state);
 	run(&s, 200, HOUR);
 	forecaster_encode(s.forecaster, &text);
 	for (size_t len = 0; len < text.len; len += 97)
@@ -255,13 +238,11 @@ damaged_checkpoint_is_rejected_or_harmless(void **state)
 	mem_free(s.forecaster);
 }
 
-static void
-missing_load_is_a_gap_and_not_zero(void **state)
+TEST(missing_load_is_a_gap_and_not_zero)
 {
 	struct service s = service_new(10);
 	uint32_t before;
 
-	UNUSED(state);
 	run(&s, 400, HOUR);
 	before = s.desired;
 	s.has_calls = false;
@@ -277,12 +258,10 @@ missing_load_is_a_gap_and_not_zero(void **state)
 }
 
 /* A new leader's checkpoint is minutes old, which must not count as time without metrics. */
-static void
-lasting_gap_undoes_the_scale_ins(void **state)
+TEST(lasting_gap_undoes_the_scale_ins)
 {
 	struct service s = service_new(40);
 
-	UNUSED(state);
 	run(&s, 300, HOUR);
 	assert_in_range(s.desired, 7, 15);
 	s.has_calls = false;
@@ -298,8 +277,7 @@ lasting_gap_undoes_the_scale_ins(void **state)
 }
 
 /* Each case starts oversized, and must then follow a fivefold step. */
-static void
-any_reported_signal_sizes_the_target(void **state)
+TEST(any_reported_signal_sizes_the_target)
 {
 	static const struct {
 		double cpu_factor;
@@ -316,7 +294,6 @@ any_reported_signal_sizes_the_target(void **state)
 		{ 0.5, true, false, FORECAST_BY_THROUGHPUT, 15 },
 	};
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		struct service s = service_new(40);
 
@@ -337,8 +314,7 @@ any_reported_signal_sizes_the_target(void **state)
 
 /* The constant latency hides the workers from Little's law. Only a proxy's latency would
  * certainly show a queue, so without one the size stays near the initial one. */
-static void
-concurrent_service_without_cpu_is_probed(void **state)
+TEST(concurrent_service_without_cpu_is_probed)
 {
 	static const struct {
 		uint32_t replicas, min, max;
@@ -347,7 +323,6 @@ concurrent_service_without_cpu_is_probed(void **state)
 	} cases[] = { { 40, 7, 22, 300, true }, { 40, 30, 46, 300, false }, { 1, 2, 2, 35, false },
 		{ 1, 1, 1, 1, false } };
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		struct service s = service_new(cases[i].replicas);
 
@@ -362,10 +337,8 @@ concurrent_service_without_cpu_is_probed(void **state)
 	}
 }
 
-static void
-faults_unrelated_to_load_buy_only_a_trial(void **state)
+TEST(faults_unrelated_to_load_buy_only_a_trial)
 {
-	UNUSED(state);
 	for (int i = 0; i < 4; i++) {
 		struct service s = service_new(12);
 		uint32_t before;
@@ -384,10 +357,8 @@ faults_unrelated_to_load_buy_only_a_trial(void **state)
 	}
 }
 
-static void
-recurring_faults_do_not_compound(void **state)
+TEST(recurring_faults_do_not_compound)
 {
-	UNUSED(state);
 	for (int i = 0; i < 4; i++) {
 		struct service s = service_new(12);
 		uint32_t before;
@@ -407,13 +378,11 @@ recurring_faults_do_not_compound(void **state)
 	}
 }
 
-static void
-outage_removes_no_replicas(void **state)
+TEST(outage_removes_no_replicas)
 {
 	struct service s = service_new(12);
 	uint32_t before;
 
-	UNUSED(state);
 	run(&s, 400, HOUR);
 	before = s.desired;
 	s.cpu_factor = 0.01;
@@ -425,12 +394,10 @@ outage_removes_no_replicas(void **state)
 	mem_free(s.forecaster);
 }
 
-static void
-few_calls_leave_a_worker_on_cpu(void **state)
+TEST(few_calls_leave_a_worker_on_cpu)
 {
 	struct service s = service_new(12);
 
-	UNUSED(state);
 	for (int i = 0; i < MINUTE; i++) {
 		serve(&s, 400);
 		s.sample.completed = i == 2 ? 0.1 : 0;
@@ -441,12 +408,10 @@ few_calls_leave_a_worker_on_cpu(void **state)
 	mem_free(s.forecaster);
 }
 
-static void
-idle_cpu_does_not_inflate_the_cost_of_a_call(void **state)
+TEST(idle_cpu_does_not_inflate_the_cost_of_a_call)
 {
 	struct service s = service_new(4);
 
-	UNUSED(state);
 	run(&s, 0.1, 10 * MINUTE);
 	s.peak = 0;
 	run(&s, 30, 10 * MINUTE);
@@ -454,12 +419,10 @@ idle_cpu_does_not_inflate_the_cost_of_a_call(void **state)
 	mem_free(s.forecaster);
 }
 
-static void
-partial_first_window_teaches_no_capacity(void **state)
+TEST(partial_first_window_teaches_no_capacity)
 {
 	struct service s = service_new(8);
 
-	UNUSED(state);
 	serve(&s, 200);
 	s.sample.completed *= 0.3;
 	forecaster_observe(s.forecaster, &s.sample);
@@ -470,12 +433,10 @@ partial_first_window_teaches_no_capacity(void **state)
 	mem_free(s.forecaster);
 }
 
-static void
-violations_at_the_maximum_are_reported_and_not_chased(void **state)
+TEST(violations_at_the_maximum_are_reported_and_not_chased)
 {
 	struct service s = service_new(10);
 
-	UNUSED(state);
 	run(&s, 400, HOUR);
 	s.constrained = true;
 	run(&s, 900, 2 * HOUR);
@@ -557,10 +518,8 @@ scraped_new(int i)
 	return p;
 }
 
-static void
-range_average_settles_after_each_step(void **state)
+TEST(range_average_settles_after_each_step)
 {
-	UNUSED(state);
 	for (int i = 0; i < SCRAPED_CASES; i++) {
 		struct scraped p = scraped_new(i);
 		int range = (int)p.range_s / FORECAST_STEP_S;
@@ -577,10 +536,8 @@ range_average_settles_after_each_step(void **state)
 	}
 }
 
-static void
-range_average_follows_a_ramp(void **state)
+TEST(range_average_follows_a_ramp)
 {
-	UNUSED(state);
 	for (int i = 0; i < SCRAPED_CASES; i++) {
 		struct scraped p = scraped_new(i);
 
@@ -592,10 +549,8 @@ range_average_follows_a_ramp(void **state)
 	}
 }
 
-static void
-range_average_does_not_compound_faults(void **state)
+TEST(range_average_does_not_compound_faults)
 {
-	UNUSED(state);
 	for (int i = 0; i < SCRAPED_CASES; i++) {
 		struct scraped p = scraped_new(i);
 		uint32_t before;
@@ -617,10 +572,8 @@ range_average_does_not_compound_faults(void **state)
 	}
 }
 
-static void
-range_average_is_bounded_under_lasting_overload(void **state)
+TEST(range_average_is_bounded_under_lasting_overload)
 {
-	UNUSED(state);
 	for (int i = 0; i < SCRAPED_CASES; i++) {
 		struct scraped p = scraped_new(i);
 
@@ -631,34 +584,4 @@ range_average_is_bounded_under_lasting_overload(void **state)
 		assert_int_equal(p.service.forecast.replicas, 2);
 		mem_free(p.service.forecaster);
 	}
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(hourly_burst_is_anticipated),
-		cmocka_unit_test(daily_step_is_anticipated_on_the_third_day),
-		cmocka_unit_test(single_step_is_not_expected_again),
-		cmocka_unit_test(checkpoint_keeps_the_profiles),
-		cmocka_unit_test(checkpoint_of_a_noisy_day_fits_and_keeps_the_profile),
-		cmocka_unit_test(damaged_checkpoint_is_rejected_or_harmless),
-		cmocka_unit_test(missing_load_is_a_gap_and_not_zero),
-		cmocka_unit_test(lasting_gap_undoes_the_scale_ins),
-		cmocka_unit_test(any_reported_signal_sizes_the_target),
-		cmocka_unit_test(concurrent_service_without_cpu_is_probed),
-		cmocka_unit_test(faults_unrelated_to_load_buy_only_a_trial),
-		cmocka_unit_test(recurring_faults_do_not_compound),
-		cmocka_unit_test(outage_removes_no_replicas),
-		cmocka_unit_test(few_calls_leave_a_worker_on_cpu),
-		cmocka_unit_test(idle_cpu_does_not_inflate_the_cost_of_a_call),
-		cmocka_unit_test(partial_first_window_teaches_no_capacity),
-		cmocka_unit_test(violations_at_the_maximum_are_reported_and_not_chased),
-		cmocka_unit_test(range_average_settles_after_each_step),
-		cmocka_unit_test(range_average_follows_a_ramp),
-		cmocka_unit_test(range_average_does_not_compound_faults),
-		cmocka_unit_test(range_average_is_bounded_under_lasting_overload),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

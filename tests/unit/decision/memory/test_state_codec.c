@@ -1,12 +1,6 @@
 /* Tests of the encoding of guard and breaker state. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "decision/decision.h"
+#include "unit/harness.h"
 
 static struct scale_memory
 random_memory(struct rng *rng)
@@ -52,13 +46,11 @@ random_memory(struct rng *rng)
 	return m;
 }
 
-static void
-state_round_trips(void **state)
+TEST(state_round_trips)
 {
 	struct arena *arena = arena_new();
 	struct rng rng;
 
-	UNUSED(state);
 	rng_seed(&rng, 11);
 	for (unsigned round = 0; round < 500; round++) {
 		struct scale_memory m = random_memory(&rng), back;
@@ -89,8 +81,7 @@ state_round_trips(void **state)
 	arena_free(arena);
 }
 
-static void
-largest_state_fits_in_a_decision(void **state)
+TEST(largest_state_fits_in_a_decision)
 {
 	struct scale_memory m = { .used = true, .activation = UINT64_MAX,
 		.has_last = true, .last = SCALE_REPLICAS_MAX,
@@ -101,7 +92,6 @@ largest_state_fits_in_a_decision(void **state)
 	struct arena *arena = arena_new();
 	struct buf bytes = { 0 };
 
-	UNUSED(state);
 	for (unsigned i = 0; i < SCALE_SLOTS_MAX; i++) {
 		m.slots[i] = (struct scale_slot){ INT64_MAX, UINT32_MAX,
 			UINT32_MAX };
@@ -114,8 +104,7 @@ largest_state_fits_in_a_decision(void **state)
 	arena_free(arena);
 }
 
-static void
-damaged_state_reads_as_zero(void **state)
+TEST(damaged_state_reads_as_zero)
 {
 	static const char *const texts[] = { "7", "[]", "{}",
 		"{\"slots\": 1, \"ups\": [[1]], \"downs\": [[-1, 2]]}",
@@ -125,7 +114,6 @@ damaged_state_reads_as_zero(void **state)
 		"{\"history\": [[1, \"2\", 3]]}" };
 	struct arena *arena = arena_new();
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(texts); i++) {
 		struct value v = VALUE_UNDEF;
 		struct scale_memory m;
@@ -145,8 +133,7 @@ damaged_state_reads_as_zero(void **state)
 	arena_free(arena);
 }
 
-static void
-newer_format_is_rejected(void **state)
+TEST(newer_format_is_rejected)
 {
 	static const char *const newer[] = { "{\"format\": 2}",
 		"{\"format\": \"1\"}", "{\"format\": 0}",
@@ -156,7 +143,6 @@ newer_format_is_rejected(void **state)
 	struct breaker b;
 	struct value v;
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(newer); i++) {
 		struct diag diag = { 0 };
 
@@ -171,15 +157,13 @@ newer_format_is_rejected(void **state)
 	arena_free(arena);
 }
 
-static void
-breaker_level_round_trips(void **state)
+TEST(breaker_level_round_trips)
 {
 	struct breaker b = { .level = 4, .carried = 3, .demand_ns = 99,
 		.step = 2, .rate_before = 77, .stage = BREAKER_TRIAL,
 		.share = 43.217, .failure_floor = 0.001 }, back;
 	struct arena *arena = arena_new();
 
-	UNUSED(state);
 	back = (struct breaker){ .opens = 7 };
 	assert_int_equal(breaker_memory_read(breaker_memory_value(arena, &b),
 	    &back, NULL), OK);
@@ -192,18 +176,4 @@ breaker_level_round_trips(void **state)
 	assert_int_equal(back.demand_ns, 99);
 	assert_int_equal(back.opens, 7);
 	arena_free(arena);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(state_round_trips),
-		cmocka_unit_test(largest_state_fits_in_a_decision),
-		cmocka_unit_test(damaged_state_reads_as_zero),
-		cmocka_unit_test(newer_format_is_rejected),
-		cmocka_unit_test(breaker_level_round_trips),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

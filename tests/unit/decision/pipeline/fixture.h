@@ -7,13 +7,8 @@
 #define QUERIED(name, query) "{\"name\": \"" name "\", \"query\": \"" query "\"}"
 #define SUMMED(name) "{\"name\": \"" name "\", \"aggregate\": \"sum\"}"
 
-#include <stdarg.h>
-#include <stddef.h>
-#include <setjmp.h>
-#include <stdint.h>
-#include <cmocka.h>
-
 #include "decision/pipeline/pipeline.h"
+#include "unit/harness.h"
 
 #define T0 INT64_C(1700000000) /* Seconds; a multiple of 10. */
 

@@ -56,10 +56,8 @@ static const struct {
 	{ "ratio := {}", PIPELINE_UNUSABLE },
 };
 
-static void
-a_targets_last_decision_stays_with_the_reason(void **state)
+TEST(a_targets_last_decision_stays_with_the_reason)
 {
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(targets); i++) {
 		struct buf source = { 0 };
 		struct fixture w;
@@ -104,10 +102,8 @@ static const struct {
 	{ "allow := {}", PIPELINE_UNUSABLE },
 };
 
-static void
-a_circuits_state_stays_with_the_reason(void **state)
+TEST(a_circuits_state_stays_with_the_reason)
 {
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(circuits); i++) {
 		struct buf source = { 0 };
 		struct fixture w;
@@ -131,8 +127,7 @@ a_circuits_state_stays_with_the_reason(void **state)
 /* Damaged rows and clocks */
 
 /* None of these rows stops a tick or violates the spec's bounds. */
-static void
-damaged_rows_are_decided_or_left_alone(void **state)
+TEST(damaged_rows_are_decided_or_left_alone)
 {
 	static const char *const rows[] = {
 		"{}", "[]", "{\"key\": \"web\"}", "{\"key\": 7}",
@@ -153,7 +148,6 @@ damaged_rows_are_decided_or_left_alone(void **state)
 		" 9223372036854775807, \"no_evidence\": 9223372036854775807}}",
 	};
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
 		struct fixture w;
 
@@ -170,8 +164,7 @@ damaged_rows_are_decided_or_left_alone(void **state)
 	}
 }
 
-static void
-impossible_observations_are_ignored(void **state)
+TEST(impossible_observations_are_ignored)
 {
 	static const struct pipeline_observed seen[] = {
 		{ true, UINT32_MAX, T0 * NS_PER_S },
@@ -180,7 +173,6 @@ impossible_observations_are_ignored(void **state)
 		{ true, 4, 0 },
 	};
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(seen); i++) {
 		struct fixture w;
 
@@ -198,12 +190,10 @@ impossible_observations_are_ignored(void **state)
 
 /* After the clock is set back, old ticks are not decided again, and state from
  * the future neither crashes nor scales. */
-static void
-a_clock_that_goes_back_decides_nothing_twice(void **state)
+TEST(a_clock_that_goes_back_decides_nothing_twice)
 {
 	struct fixture w;
 
-	UNUSED(state);
 	fixture_init(&w, "package scaling\ndesired_replicas := 9", AT_ONCE,
 	    TARGET_ROW);
 	busy(&w, KEY);
@@ -227,13 +217,11 @@ a_clock_that_goes_back_decides_nothing_twice(void **state)
 
 /* One of four agents reports extreme values. The count stays within bounds and
  * rate limits, and the policy sees only finite numbers. */
-static void
-an_agent_that_lies_moves_replicas_within_the_rates(void **state)
+TEST(an_agent_that_lies_moves_replicas_within_the_rates)
 {
 	struct fixture w;
 	uint32_t before = 6;
 
-	UNUSED(state);
 	fixture_init(&w, "package scaling\n"
 	    "desired_replicas := ceil(input.metrics.cpu_avg * 10 +\n"
 	    "	input.metrics.request_rate)", AT_ONCE, TARGET_ROW);
@@ -257,8 +245,7 @@ an_agent_that_lies_moves_replicas_within_the_rates(void **state)
 }
 
 /* The parser rejects implausible reports. */
-static void
-reports_that_are_impossible_are_refused(void **state)
+TEST(reports_that_are_impossible_are_refused)
 {
 	static const char *const buckets[] = {
 		"\"requests\": -1", "\"requests\": 1e300",
@@ -268,7 +255,6 @@ reports_that_are_impossible_are_refused(void **state)
 		"\"start\": -5",
 	};
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(buckets); i++) {
 		struct metric_report report;
 		struct diag diag = { 0 };
@@ -285,12 +271,10 @@ reports_that_are_impossible_are_refused(void **state)
 	}
 }
 
-static void
-unknown_fields_are_ignored(void **state)
+TEST(unknown_fields_are_ignored)
 {
 	struct fixture w;
 
-	UNUSED(state);
 	fixture_init(&w, "package scaling\ndesired_replicas := 2", AT_ONCE,
 	    TARGET_ROW);
 	fixture_calls(&w, "a", "eu/shop/deployment/another", 60, 10, 1);
@@ -299,22 +283,4 @@ unknown_fields_are_ignored(void **state)
 		assert_int_equal(w.result.desired, 6);
 	}
 	fixture_fini(&w);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_targets_last_decision_stays_with_the_reason),
-		cmocka_unit_test(a_circuits_state_stays_with_the_reason),
-		cmocka_unit_test(damaged_rows_are_decided_or_left_alone),
-		cmocka_unit_test(impossible_observations_are_ignored),
-		cmocka_unit_test(a_clock_that_goes_back_decides_nothing_twice),
-		cmocka_unit_test(
-		    an_agent_that_lies_moves_replicas_within_the_rates),
-		cmocka_unit_test(reports_that_are_impossible_are_refused),
-		cmocka_unit_test(unknown_fields_are_ignored),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

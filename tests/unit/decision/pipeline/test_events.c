@@ -74,8 +74,7 @@ load(struct fixture *w, int seconds, size_t n_agents, uint64_t first, uint64_t o
 	return fixture_int(w->row, "desired");
 }
 
-static void
-surge_scales_out_within_the_guards(void **state)
+TEST(surge_scales_out_within_the_guards)
 {
 	static const struct {
 		const char *row;
@@ -104,7 +103,6 @@ surge_scales_out_within_the_guards(void **state)
 		{ TARGET("other", "", ""), 1, 9, 800, 0, 4 },
 	};
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		size_t n = cases[i].n_agents;
 		struct fixture w;
@@ -118,12 +116,10 @@ surge_scales_out_within_the_guards(void **state)
 	}
 }
 
-static void
-usual_bursts_and_delayed_calls_are_no_surge(void **state)
+TEST(usual_bursts_and_delayed_calls_are_no_surge)
 {
 	struct fixture w;
 
-	UNUSED(state);
 	target_init(&w, TARGET("request_rate", "", ""));
 	for (int i = 0; i < 5; i++) {
 		load(&w, 3, 1, 1000, 0);
@@ -155,12 +151,10 @@ between(struct rng *rng, unsigned low, unsigned high)
 }
 
 /* A part of a constant load is held back, and then delivered over a few seconds. */
-static void
-stalls_and_batches_are_no_surge(void **state)
+TEST(stalls_and_batches_are_no_surge)
 {
 	struct rng rng;
 
-	UNUSED(state);
 	rng_seed(&rng, 1);
 	for (int i = 0; i < 300; i++) {
 		uint64_t rate = 4 * between(&rng, i % 2 ? 3 : 50, i % 2 ? 50 : 2000);
@@ -193,10 +187,8 @@ stalls_and_batches_are_no_surge(void **state)
 }
 
 /* The calls after a backward step are added to seconds that were already reported. */
-static void
-clock_step_is_no_surge(void **state)
+TEST(clock_step_is_no_surge)
 {
-	UNUSED(state);
 	for (int64_t step_s = 2; step_s < WINDOW_PAST_MAX_S; step_s++) {
 		struct fixture w;
 
@@ -210,12 +202,10 @@ clock_step_is_no_surge(void **state)
 	}
 }
 
-static void
-failed_calls_are_no_surge(void **state)
+TEST(failed_calls_are_no_surge)
 {
 	struct fixture w;
 
-	UNUSED(state);
 	target_init(&w, TARGET("request_rate", "", ""));
 	load(&w, 70, 1, 400, 0);
 	/* Neither their burst, nor the successes after a minute of failures. */
@@ -226,8 +216,7 @@ failed_calls_are_no_surge(void **state)
 	fixture_fini(&w);
 }
 
-static void
-repeated_gauge_sample_is_no_surge(void **state)
+TEST(repeated_gauge_sample_is_no_surge)
 {
 	static const struct {
 		enum metric_source source;
@@ -241,7 +230,6 @@ repeated_gauge_sample_is_no_surge(void **state)
 		{ METRIC_SOURCE_PUSH, 0, true },
 	};
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		bool surged = false;
 		struct fixture w;
@@ -259,14 +247,12 @@ repeated_gauge_sample_is_no_surge(void **state)
 	}
 }
 
-static void
-poisson_noise_is_no_surge(void **state)
+TEST(poisson_noise_is_no_surge)
 {
 	static const double means[] = { 0.05, 0.5, 3, 20, 100 };
 	struct window_surge surge;
 	struct rng rng;
 
-	UNUSED(state);
 	rng_seed(&rng, 1);
 	for (size_t i = 0; i < ARRAY_LEN(means); i++) {
 		struct fixture w;
@@ -287,12 +273,10 @@ poisson_noise_is_no_surge(void **state)
 	}
 }
 
-static void
-surge_waits_for_the_tick_after_a_scale_in(void **state)
+TEST(surge_waits_for_the_tick_after_a_scale_in)
 {
 	struct fixture w;
 
-	UNUSED(state);
 	target_init(&w, SETTINGS(""));
 	for (int i = 0; i < 40; i++) {
 		load(&w, 10, 1, 200, 0);
@@ -317,8 +301,7 @@ announce(struct fixture *w, const char *agent)
 	decide_event(w, fixture_circuit);
 }
 
-static void
-circuit_opens_once_every_calling_agent_has_tripped(void **state)
+TEST(circuit_opens_once_every_calling_agent_has_tripped)
 {
 	static const struct {
 		const char *policy, *row;
@@ -334,7 +317,6 @@ circuit_opens_once_every_calling_agent_has_tripped(void **state)
 		{ CIRCUIT "open := false", DEFAULT_CIRCUIT(""), 2, 2, "closed" },
 	};
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		struct fixture w;
 
@@ -377,14 +359,12 @@ call_from_fleet(struct fixture *w, const char *key, int n)
 	return n_accepted;
 }
 
-static void
-trips_of_a_sample_of_the_agents_are_no_event(void **state)
+TEST(trips_of_a_sample_of_the_agents_are_no_event)
 {
 	enum { FLEET = 100, CROWDED = 660 }; /* Their gauges exceed a namespace's share. */
 	struct window_watch watch = { .key = STR(KEY), .windows_s = { 30 }, .n_windows = 1 };
 	struct fixture w;
 
-	UNUSED(state);
 	circuit_fixture(&w, NULL, DEFAULT_CIRCUIT(""));
 	window_store_watch_begin(w.fleet);
 	window_store_watch(w.fleet, &watch);
@@ -424,12 +404,10 @@ count_evaluations(struct fixture *w, int n)
 	return count;
 }
 
-static void
-only_a_closed_circuit_without_calls_is_quiet(void **state)
+TEST(only_a_closed_circuit_without_calls_is_quiet)
 {
 	struct fixture w;
 
-	UNUSED(state);
 	circuit_fixture(&w, BY_ERRORS, ROW);
 	count_evaluations(&w, 5);
 	assert_int_equal(count_evaluations(&w, 120), 2);
@@ -441,12 +419,10 @@ only_a_closed_circuit_without_calls_is_quiet(void **state)
 	fixture_fini(&w);
 }
 
-static void
-settings_of_a_quiet_circuit_follow_the_time(void **state)
+TEST(settings_of_a_quiet_circuit_follow_the_time)
 {
 	struct fixture w;
 
-	UNUSED(state);
 	circuit_fixture(&w, BY_ERRORS "settings := {\"timeout\": \"700ms\"} if "
 	    "time.now_ns() > 1700000100000000000\nelse := {\"timeout\": \"500ms\"}", ROW);
 	assert_in_range(count_evaluations(&w, 100), 10, 12);
@@ -455,25 +431,4 @@ settings_of_a_quiet_circuit_follow_the_time(void **state)
 	count_evaluations(&w, 3);
 	assert_string_equal(fixture_text(&w, fixture_get(w.row, "settings"), "timeout"), "700ms");
 	fixture_fini(&w);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(surge_scales_out_within_the_guards),
-		cmocka_unit_test(usual_bursts_and_delayed_calls_are_no_surge),
-		cmocka_unit_test(stalls_and_batches_are_no_surge),
-		cmocka_unit_test(clock_step_is_no_surge),
-		cmocka_unit_test(failed_calls_are_no_surge),
-		cmocka_unit_test(repeated_gauge_sample_is_no_surge),
-		cmocka_unit_test(poisson_noise_is_no_surge),
-		cmocka_unit_test(surge_waits_for_the_tick_after_a_scale_in),
-		cmocka_unit_test(circuit_opens_once_every_calling_agent_has_tripped),
-		cmocka_unit_test(trips_of_a_sample_of_the_agents_are_no_event),
-		cmocka_unit_test(only_a_closed_circuit_without_calls_is_quiet),
-		cmocka_unit_test(settings_of_a_quiet_circuit_follow_the_time),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -197,15 +197,13 @@ run(struct loop *l)
 
 /* Tests */
 
-static void
-leader_changes_do_not_alter_decisions(void **state)
+TEST(leader_changes_do_not_alter_decisions)
 {
 	/* contrib/bench sets a higher count. */
 	const char *more = getenv("LOOP_SEEDS");
 	uint64_t seeds = more != NULL ? strtoull(more, NULL, 10) : 12;
 	size_t opens = 0;
 
-	UNUSED(state);
 	for (uint64_t seed = 1; seed <= seeds; seed++) {
 		struct loop calm, killed;
 
@@ -226,12 +224,10 @@ leader_changes_do_not_alter_decisions(void **state)
 	assert_true(opens > seeds);
 }
 
-static void
-bounds_and_rates_hold_in_every_history(void **state)
+TEST(bounds_and_rates_hold_in_every_history)
 {
 	enum { SEEDS = 10 };
 
-	UNUSED(state);
 	for (uint64_t seed = 1; seed <= SEEDS; seed++) {
 		struct loop l;
 		unsigned i, changes = 0;
@@ -252,14 +248,12 @@ bounds_and_rates_hold_in_every_history(void **state)
 	}
 }
 
-static void
-steady_load_ends_at_the_right_number(void **state)
+TEST(steady_load_ends_at_the_right_number)
 {
 	struct loop l;
 	unsigned i;
 	double rate = 470;
 
-	UNUSED(state);
 	loop_init(&l, 5, false);
 	l.desired[0] = 4;
 	for (i = 0; i < STEPS; i++) {
@@ -272,16 +266,4 @@ steady_load_ends_at_the_right_number(void **state)
 	}
 	assert_in_range(l.desired[STEPS], 4, 5);
 	loop_fini(&l);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(leader_changes_do_not_alter_decisions),
-		cmocka_unit_test(bounds_and_rates_hold_in_every_history),
-		cmocka_unit_test(steady_load_ends_at_the_right_number),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -17,13 +17,11 @@ watch(struct fixture *w, const char *row, enum row_object kind)
 	return watch;
 }
 
-static void
-windows_are_those_of_the_settings(void **state)
+TEST(windows_are_those_of_the_settings)
 {
 	struct window_watch got;
 	struct fixture w;
 
-	UNUSED(state);
 	fixture_init(&w, SOURCE, DATA, "{}");
 	got = watch(&w, "{\"key\": \"eu/shop/deployment/web\", \"spec\": {},"
 	    " \"tick\": 99}", ROW_TARGET);
@@ -44,13 +42,11 @@ windows_are_those_of_the_settings(void **state)
 	fixture_fini(&w);
 }
 
-static void
-without_a_policy_the_defaults_are_kept(void **state)
+TEST(without_a_policy_the_defaults_are_kept)
 {
 	struct window_watch got;
 	struct fixture w;
 
-	UNUSED(state);
 	fixture_init(&w, NULL, NULL, "{}");
 	got = watch(&w, "{\"key\": \"eu/shop/circuit/pay\", \"spec\": "
 	    "{\"agents\": [\"a\", \"b\"]}}", ROW_CIRCUIT);
@@ -63,8 +59,7 @@ without_a_policy_the_defaults_are_kept(void **state)
 }
 
 /* Seconds that this controller missed are not evidence. */
-static void
-window_with_a_gap_blocks_scale_in(void **state)
+TEST(window_with_a_gap_blocks_scale_in)
 {
 	/* The controller misses `length_s` seconds of the minute, from `from_s`. */
 	static const struct {
@@ -75,7 +70,6 @@ window_with_a_gap_blocks_scale_in(void **state)
 	int64_t s;
 	size_t i;
 
-	UNUSED(state);
 	for (i = 0; i < ARRAY_LEN(gaps); i++) {
 		fixture_init(&w, SOURCE, "{}",
 		    "{\"key\": \"eu/shop/deployment/web\", \"desired\": 5, "
@@ -98,16 +92,4 @@ window_with_a_gap_blocks_scale_in(void **state)
 			assert_string_equal(w.result.guard, "freshness");
 		fixture_fini(&w);
 	}
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(windows_are_those_of_the_settings),
-		cmocka_unit_test(without_a_policy_the_defaults_are_kept),
-		cmocka_unit_test(window_with_a_gap_blocks_scale_in),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

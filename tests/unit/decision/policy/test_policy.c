@@ -7,13 +7,11 @@
 #define ROW "{\"key\": \"eu/shop/deployment/web\", \"desired\": 3, " \
 	"\"spec\": {}}"
 
-static void
-compile_error_has_a_position(void **state)
+TEST(compile_error_has_a_position)
 {
 	struct diag diag = { 0 };
 	struct fixture w;
 
-	UNUSED(state);
 	fixture_init(&w, NULL, NULL, ROW);
 	assert_int_equal(fixture_policy_try(&w, SCALING "x := y", "{}", &diag),
 	    ERR_SYNTAX);
@@ -21,21 +19,18 @@ compile_error_has_a_position(void **state)
 	fixture_fini(&w);
 }
 
-static void
-data_on_the_path_of_a_rule_is_refused(void **state)
+TEST(data_on_the_path_of_a_rule_is_refused)
 {
 	struct diag diag = { 0 };
 	struct fixture w;
 
-	UNUSED(state);
 	fixture_init(&w, NULL, NULL, ROW);
 	assert_int_equal(fixture_policy_try(&w, SCALING "x := 1",
 	    "{\"scaling\": {\"x\": 2}}", &diag), ERR_SYNTAX);
 	fixture_fini(&w);
 }
 
-static void
-settings_of_a_bundle_are_checked(void **state)
+TEST(settings_of_a_bundle_are_checked)
 {
 	static const struct {
 		const char *data, *text;
@@ -61,7 +56,6 @@ settings_of_a_bundle_are_checked(void **state)
 		{ "{\"regent\": {\"circuits\": [1]}}", "data.regent.circuits" },
 	};
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(bad); i++) {
 		struct diag diag = { 0 };
 		struct fixture w;
@@ -78,8 +72,7 @@ settings_of_a_bundle_are_checked(void **state)
 #define UP(n) "{\"scale_up\": {\"replicas\": " #n "}}"
 
 /* Each layer limits the step from 3 replicas, so the result shows which one took precedence. */
-static void
-more_specific_layer_takes_precedence(void **state)
+TEST(more_specific_layer_takes_precedence)
 {
 	static const struct {
 		const char *targets, *spec;
@@ -95,7 +88,6 @@ more_specific_layer_takes_precedence(void **state)
 		{ "{\"*\": " UP(1) "}", "{\"settings\": {\"scale_up\": {\"period\": \"1m\"}}}", 4 },
 	};
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(layers); i++) {
 		struct buf data = { 0 }, row = { 0 };
 		struct fixture w;
@@ -114,8 +106,7 @@ more_specific_layer_takes_precedence(void **state)
 	}
 }
 
-static void
-a_circuits_settings_can_be_read_without_a_tick(void **state)
+TEST(a_circuits_settings_can_be_read_without_a_tick)
 {
 	static const char data[] = "{\"regent\": {\"circuits\": {"
 	    "\"*\": {\"open_duration\": \"1s\", \"probes\": 4, \"jitter_percent\": 0},"
@@ -125,7 +116,6 @@ a_circuits_settings_can_be_read_without_a_tick(void **state)
 	struct breaker_settings settings;
 	struct fixture w;
 
-	UNUSED(state);
 	fixture_init(&w, "package nothing", data, ROW);
 	pipeline_breaker_settings(w.tick.active.policy, STR("eu/shop/circuit/pay"),
 	    fixture_json(&w, "{\"settings\": {\"window\": \"20s\", "
@@ -145,8 +135,7 @@ a_circuits_settings_can_be_read_without_a_tick(void **state)
 	fixture_fini(&w);
 }
 
-static void
-an_operators_spec_is_checked(void **state)
+TEST(an_operators_spec_is_checked)
 {
 	static const struct {
 		enum row_object kind;
@@ -171,7 +160,6 @@ an_operators_spec_is_checked(void **state)
 	};
 	struct fixture w;
 
-	UNUSED(state);
 	fixture_init(&w, NULL, NULL, ROW);
 	for (size_t i = 0; i < ARRAY_LEN(specs); i++) {
 		struct diag diag = { 0 };
@@ -186,8 +174,7 @@ an_operators_spec_is_checked(void **state)
 }
 
 /* The shipped policy adds one replica at high latency. */
-static void
-the_policies_of_the_project_decide(void **state)
+TEST(the_policies_of_the_project_decide)
 {
 	static const struct hist_pair slow = { 700, 10 };
 	/* The manifests there belong to the regions' bundles. */
@@ -201,7 +188,6 @@ the_policies_of_the_project_decide(void **state)
 	struct fixture w;
 	int64_t s;
 
-	UNUSED(state);
 	fixture_init(&w, NULL, NULL, ROW);
 	errors.arena = w.arena;
 	assert_int_equal(bundle_read_with(w.arena, arena_printf(w.arena,
@@ -224,13 +210,48 @@ the_policies_of_the_project_decide(void **state)
 	fixture_fini(&w);
 }
 
-static void
-service_selects_the_metric_key(void **state)
+/* The target serves 10 calls/s, and its spec asks for a replica per 2 calls/s. */
+TEST(built_in_policy_is_the_default_and_can_be_imported)
+{
+#define IMPORT "package scaling\nimport data.regent.scaling as base\n"
+	static const struct {
+		const char *source;
+		uint32_t proposed;
+	} cases[] = {
+		{ NULL, 5 },
+		{ "package circuit_breaker\nopen := false", 5 },
+		{ "package scaling\ndesired_replicas := 9", 9 },
+		{ IMPORT "desired_replicas := base.desired_replicas + "
+		    "input.spec.parameters.spare", 7 },
+		{ IMPORT "desired_replicas := n if n := base.desired_replicas "
+		    "with base.tolerance as 1", 3 },
+		{ IMPORT "desired_replicas := base.for_ratio(2)", 6 },
+		{ "package scaling\ndesired_replicas := "
+		    "input.spec.slo.p99_latency_ms * input.spec.slo.budget", 4 },
+	};
+	struct fixture w;
+
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+		fixture_init(&w, cases[i].source, "{}", "{\"key\": "
+		    "\"eu/shop/deployment/web\", \"desired\": 3, \"spec\": "
+		    "{\"min\": 1, \"max\": 20, \"parameters\": {\"spare\": 2}, "
+		    "\"slo\": {\"p99_latency\": \"0.2s\", \"budget\": \"2%\"}, "
+		    "\"metrics\": [{\"name\": \"request_rate\", "
+		    "\"per_replica\": 2}]}}");
+		w.observed = (struct pipeline_observed){ true, 3, w.tick.tick_ns };
+		fixture_calls(&w, "a", "eu/shop/deployment/web", 60, 10, 0);
+		fixture_target(&w);
+		assert_int_equal(w.result.failure, PIPELINE_OK);
+		assert_int_equal(w.result.proposed, cases[i].proposed);
+		fixture_fini(&w);
+	}
+}
+
+TEST(service_selects_the_metric_key)
 {
 	struct fixture w;
 	struct str key;
 
-	UNUSED(state);
 	fixture_init(&w, NULL, NULL, ROW);
 	key = pipeline_metric_key(w.arena, STR("eu/shop/deployment/web"),
 	    STR("front"));
@@ -241,13 +262,11 @@ service_selects_the_metric_key(void **state)
 	fixture_fini(&w);
 }
 
-static void
-invalid_keys_are_not_decided(void **state)
+TEST(invalid_keys_are_not_decided)
 {
 	static const char *const keys[] = { "", "a", "a/b/c", "/b/c/d",
 		"a//c/d", "a/b/c/" };
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(keys); i++) {
 		struct buf row = { 0 };
 		struct fixture w;
@@ -262,13 +281,11 @@ invalid_keys_are_not_decided(void **state)
 	}
 }
 
-static void
-ticks_are_aligned_and_caught_up(void **state)
+TEST(ticks_are_aligned_and_caught_up)
 {
 	const int64_t s = NS_PER_S, period = 10 * s, t = T0 * s;
 	int64_t tick = 0;
 
-	UNUSED(state);
 	/* Ticks are evaluated two seconds late, so that late buckets are included. */
 	assert_true(pipeline_next_tick(period, t - period, t + 2 * s, &tick));
 	assert_int_equal(tick, t);
@@ -290,65 +307,4 @@ ticks_are_aligned_and_caught_up(void **state)
 	assert_int_equal(tick, t + 10 * s);
 	/* No tick is decided twice after the clock is set back. */
 	assert_false(pipeline_next_tick(period, t + 100 * s, t, &tick));
-}
-
-/* The target serves 10 calls/s, and its spec asks for a replica per 2 calls/s. */
-static void
-built_in_policy_is_the_default_and_can_be_imported(void **state)
-{
-#define IMPORT "package scaling\nimport data.regent.scaling as base\n"
-	static const struct {
-		const char *source;
-		uint32_t proposed;
-	} cases[] = {
-		{ NULL, 5 },
-		{ "package circuit_breaker\nopen := false", 5 },
-		{ "package scaling\ndesired_replicas := 9", 9 },
-		{ IMPORT "desired_replicas := base.desired_replicas + "
-		    "input.spec.parameters.spare", 7 },
-		{ IMPORT "desired_replicas := n if n := base.desired_replicas "
-		    "with base.tolerance as 1", 3 },
-		{ IMPORT "desired_replicas := base.for_ratio(2)", 6 },
-		{ "package scaling\ndesired_replicas := "
-		    "input.spec.slo.p99_latency_ms * input.spec.slo.budget", 4 },
-	};
-	struct fixture w;
-
-	UNUSED(state);
-	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
-		fixture_init(&w, cases[i].source, "{}", "{\"key\": "
-		    "\"eu/shop/deployment/web\", \"desired\": 3, \"spec\": "
-		    "{\"min\": 1, \"max\": 20, \"parameters\": {\"spare\": 2}, "
-		    "\"slo\": {\"p99_latency\": \"0.2s\", \"budget\": \"2%\"}, "
-		    "\"metrics\": [{\"name\": \"request_rate\", "
-		    "\"per_replica\": 2}]}}");
-		w.observed = (struct pipeline_observed){ true, 3, w.tick.tick_ns };
-		fixture_calls(&w, "a", "eu/shop/deployment/web", 60, 10, 0);
-		fixture_target(&w);
-		assert_int_equal(w.result.failure, PIPELINE_OK);
-		assert_int_equal(w.result.proposed, cases[i].proposed);
-		fixture_fini(&w);
-	}
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(compile_error_has_a_position),
-		cmocka_unit_test(data_on_the_path_of_a_rule_is_refused),
-		cmocka_unit_test(settings_of_a_bundle_are_checked),
-		cmocka_unit_test(more_specific_layer_takes_precedence),
-		cmocka_unit_test(
-		    a_circuits_settings_can_be_read_without_a_tick),
-		cmocka_unit_test(an_operators_spec_is_checked),
-		cmocka_unit_test(the_policies_of_the_project_decide),
-		cmocka_unit_test(
-		    built_in_policy_is_the_default_and_can_be_imported),
-		cmocka_unit_test(service_selects_the_metric_key),
-		cmocka_unit_test(invalid_keys_are_not_decided),
-		cmocka_unit_test(ticks_are_aligned_and_caught_up),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

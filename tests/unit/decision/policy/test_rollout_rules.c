@@ -27,15 +27,13 @@ policy_of(struct fixture *w, const char *text)
 	return policy;
 }
 
-static void
-shadow_version_does_not_affect_decisions(void **state)
+TEST(shadow_version_does_not_affect_decisions)
 {
 	struct pipeline_shadow beside = { .active = { .activation = 900 } };
 	struct pipeline_policy *other;
 	struct value alone, watched;
 	struct fixture w;
 
-	UNUSED(state);
 	fixture_init(&w, "package scaling\ndesired_replicas := 12", "{}", ROW);
 	other = policy_of(&w, "package scaling\ndesired_replicas := 25");
 	beside.active.policy = other;
@@ -76,12 +74,10 @@ stop_reason(struct fixture *w, uint64_t differing, uint64_t ticks)
 	    w->arena);
 }
 
-static void
-region_deny_rules_stop_a_rollout(void **state)
+TEST(region_deny_rules_stop_a_rollout)
 {
 	struct fixture w;
 
-	UNUSED(state);
 	fixture_init(&w,
 	    "package regent.rollout\n"
 	    "deny contains sprintf(\"%d differ at %s, by %s\", "
@@ -92,15 +88,4 @@ region_deny_rules_stop_a_rollout(void **state)
 	assert_string_equal(stop_reason(&w, 30, 3),
 	    "30 differ at shadow, by ann");
 	fixture_fini(&w);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(shadow_version_does_not_affect_decisions),
-		cmocka_unit_test(region_deny_rules_stop_a_rollout),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

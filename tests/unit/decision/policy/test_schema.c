@@ -44,8 +44,7 @@ accepts(struct fixture *w, struct value schema, const char *json)
 }
 
 /* The schema and the parser accept and reject the same settings. */
-static void
-settings_are_checked_alike(void **state)
+TEST(settings_are_checked_alike)
 {
 	static const struct {
 		const char *regent;
@@ -94,7 +93,6 @@ settings_are_checked_alike(void **state)
 		{ "{\"circuits\": {\"eu/shop/deployment/web\": {}}}", false },
 	};
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		struct diag diag = { 0 };
 		struct fixture w;
@@ -112,13 +110,11 @@ settings_are_checked_alike(void **state)
 	}
 }
 
-static void
-inputs_of_targets_obey_their_schema(void **state)
+TEST(inputs_of_targets_obey_their_schema)
 {
 	struct fixture w;
 	struct value schema, input;
 
-	UNUSED(state);
 	fixture_init(&w, "package scaling\ndesired_replicas := 3 + "
 	    "count(input.history)", "{}", "{\"key\": \"" TARGET "\","
 	    " \"desired\": 2, \"spec\": {\"labels\": {\"a\": \"b\"},"
@@ -140,13 +136,11 @@ inputs_of_targets_obey_their_schema(void **state)
 	fixture_fini(&w);
 }
 
-static void
-inputs_of_circuits_obey_their_schema(void **state)
+TEST(inputs_of_circuits_obey_their_schema)
 {
 	struct fixture w;
 	struct value schema;
 
-	UNUSED(state);
 	fixture_init(&w, "package circuit_breaker\n"
 	    "open := input.metrics.error_rate > 0.1", "{}",
 	    "{\"key\": \"" CIRCUIT "\", \"state\": \"closed\", \"spec\":"
@@ -161,8 +155,7 @@ inputs_of_circuits_obey_their_schema(void **state)
 	fixture_fini(&w);
 }
 
-static void
-result_schemas_accept_usable_results(void **state)
+TEST(result_schemas_accept_usable_results)
 {
 	static const struct {
 		const char *name, *answer;
@@ -184,24 +177,10 @@ result_schemas_accept_usable_results(void **state)
 	};
 	struct fixture w;
 
-	UNUSED(state);
 	fixture_init(&w, NULL, NULL, "{}");
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++)
 		if (accepts(&w, schema_read(&w, cases[i].name),
 		    cases[i].answer) != cases[i].good)
 			fail_msg("%s", cases[i].answer);
 	fixture_fini(&w);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(settings_are_checked_alike),
-		cmocka_unit_test(inputs_of_targets_obey_their_schema),
-		cmocka_unit_test(inputs_of_circuits_obey_their_schema),
-		cmocka_unit_test(result_schemas_accept_usable_results),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -89,12 +89,10 @@ number_at(struct value v, const char *path)
 #define assert_figure(report, path, expected) \
 	assert_float_equal((number_at(report, path)), (expected), 1e-3)
 
-static void
-regent_waits_for_the_measured_startup(void **state)
+TEST(regent_waits_for_the_measured_startup)
 {
 	struct value report;
 
-	UNUSED(state);
 	begin(0, 3600);
 	add(6, sizes(2, 2, 2, 2));
 	add(12, sizes(9, 2, 2, 2));
@@ -107,12 +105,10 @@ regent_waits_for_the_measured_startup(void **state)
 	assert_figure(report, REGENT, (4 * 2 + 6 * 8) / 60.0);
 }
 
-static void
-replicas_that_never_start_are_no_saving_and_no_capacity(void **state)
+TEST(replicas_that_never_start_are_no_saving_and_no_capacity)
 {
 	struct value report;
 
-	UNUSED(state);
 	begin(0, 3600);
 	add(60, sizes(20, 4, 8, 8));
 	report = finish();
@@ -121,12 +117,10 @@ replicas_that_never_start_are_no_saving_and_no_capacity(void **state)
 	assert_figure(report, REGENT_BELOW, 10);
 }
 
-static void
-late_average_is_not_multiplied_by_the_new_size(void **state)
+TEST(late_average_is_not_multiplied_by_the_new_size)
 {
 	struct observe_sample sample = sizes(2, 2, 4, 0);
 
-	UNUSED(state);
 	begin(0, 3600);
 	sample.window_s = 60;
 	sample.need_per_ready = 2;
@@ -138,12 +132,10 @@ late_average_is_not_multiplied_by_the_new_size(void **state)
 	assert_figure(finish(), REGENT_BELOW, 0);
 }
 
-static void
-gaps_and_repeated_or_earlier_time_are_not_counted(void **state)
+TEST(gaps_and_repeated_or_earlier_time_are_not_counted)
 {
 	struct value report;
 
-	UNUSED(state);
 	begin(30, 3600);
 	add(12, sizes(10, 10, 4, 4));
 	report_comparison_begin(&t.comparison, t.now_s -= 30);
@@ -160,12 +152,10 @@ gaps_and_repeated_or_earlier_time_are_not_counted(void **state)
 
 /* In random runs, each tick saves at most what Regent left out while it had enough ready
  * replicas and was not held below its proposal. All extra replicas count against it. */
-static void
-only_time_that_serves_the_load_is_a_saving(void **state)
+TEST(only_time_that_serves_the_load_is_a_saving)
 {
 	struct rng rng;
 
-	UNUSED(state);
 	rng_seed(&rng, 1);
 	for (int run = 0; run < 200; run++) {
 		double saving = 0, uncounted = 0, limited = 0;
@@ -256,15 +246,13 @@ observe(const struct sim_trace *trace, const char *observing, const char *enforc
 
 #define CPU(percent) ", \"metrics\": [{\"resource\": \"cpu\", \"utilization\": " #percent "}]"
 
-static void
-estimate_is_close_to_an_enforcing_run(void **state)
+TEST(estimate_is_close_to_an_enforcing_run)
 {
 	static const char *const goals[] = { CPU(70), "",
 		", \"slo\": {\"p99_latency\": \"500ms\"}" };
 	struct sim_trace trace;
 	struct diag diag = { 0 };
 
-	UNUSED(state);
 	assert_int_equal(sim_trace_read(t.arena, STR("minute,load\n0,10\n10,10\n30,20\n40,20\n"
 	    "41,30\n55,30\n70,12\n75,12\n76,18\n90,18\n"), "t.csv", &trace, &diag), OK);
 	for (size_t i = 0; i < ARRAY_LEN(goals); i++) {
@@ -287,13 +275,11 @@ estimate_is_close_to_an_enforcing_run(void **state)
 	}
 }
 
-static void
-target_that_a_guard_holds_saves_nothing(void **state)
+TEST(target_that_a_guard_holds_saves_nothing)
 {
 	struct sim_trace trace;
 	struct value report;
 
-	UNUSED(state);
 	assert_int_equal(sim_trace_read(t.arena, STR("minute,load\n0,4\n2,4\n3,24\n60,24\n"),
 	    "t.csv", &trace, NULL), OK);
 	report = observe(&trace, CPU(70) ", \"settings\": {\"scale_up\": {\"select\": \"disabled\"}}", CPU(70));
@@ -306,19 +292,10 @@ target_that_a_guard_holds_saves_nothing(void **state)
 int
 main(void)
 {
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(regent_waits_for_the_measured_startup),
-		cmocka_unit_test(replicas_that_never_start_are_no_saving_and_no_capacity),
-		cmocka_unit_test(late_average_is_not_multiplied_by_the_new_size),
-		cmocka_unit_test(gaps_and_repeated_or_earlier_time_are_not_counted),
-		cmocka_unit_test(only_time_that_serves_the_load_is_a_saving),
-		cmocka_unit_test(estimate_is_close_to_an_enforcing_run),
-		cmocka_unit_test(target_that_a_guard_holds_saves_nothing),
-	};
 	int failed;
 
 	t.arena = arena_new();
-	failed = cmocka_run_group_tests(tests, NULL, NULL);
+	failed = harness_run();
 	arena_free(t.arena);
 	return failed;
 }

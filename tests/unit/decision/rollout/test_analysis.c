@@ -72,59 +72,38 @@ run_step(struct metric_sums usual, struct metric_sums shrunk)
 
 static const struct metric_sums healthy = { .requests = 100 };
 
-static void
-step_waits_during_an_emergency_stop(void **state)
-{
-	struct step_result r = run_step_with(healthy, healthy,
-	    ", \"stop\": {\"key\": \"*/*/*/*\", \"user\": \"ann\", \"time\": 1}");
-
-	UNUSED(state);
-	assert_int_equal(r.verdict, ROW_VERDICT_PENDING);
-	assert_int_equal(r.shrunk_s, 0);
-}
-
-static void
-late_harm_fails_without_asking_a_person(void **state)
+TEST(late_harm_fails_without_asking_a_person)
 {
 	struct step_result r = run_step(healthy,
 	    (struct metric_sums){ .requests = 100, .errors = 25 });
 
-	UNUSED(state);
 	assert_int_equal(r.verdict, ROW_VERDICT_FAILED);
 	assert_in_range(r.shrunk_s, 10, 50);
 }
 
-static void
-outcomes_describe_the_time_at_the_new_size(void **state)
+TEST(outcomes_describe_the_time_at_the_new_size)
 {
 	struct step_result r = run_step(healthy,
 	    (struct metric_sums){ .requests = 100, .errors = 1 });
 
-	UNUSED(state);
 	assert_int_equal(r.verdict, ROW_VERDICT_PASSED);
 	assert_true(r.shrunk_s >= 30 && r.error_rate > 0.007);
 }
 
-static void
-few_calls_extend_the_step(void **state)
+TEST(few_calls_extend_the_step)
 {
 	const struct metric_sums few = { .requests = 1 };
 	struct step_result r = run_step(few, few);
 
-	UNUSED(state);
 	assert_int_equal(r.verdict, ROW_VERDICT_PASSED);
 	assert_true(r.shrunk_s >= 100);
 }
 
-int
-main(void)
+TEST(step_waits_during_an_emergency_stop)
 {
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(late_harm_fails_without_asking_a_person),
-		cmocka_unit_test(outcomes_describe_the_time_at_the_new_size),
-		cmocka_unit_test(few_calls_extend_the_step),
-		cmocka_unit_test(step_waits_during_an_emergency_stop),
-	};
+	struct step_result r = run_step_with(healthy, healthy,
+	    ", \"stop\": {\"key\": \"*/*/*/*\", \"user\": \"ann\", \"time\": 1}");
 
-	return cmocka_run_group_tests(tests, NULL, NULL);
+	assert_int_equal(r.verdict, ROW_VERDICT_PENDING);
+	assert_int_equal(r.shrunk_s, 0);
 }

@@ -34,6 +34,8 @@ free_objects(void **state)
 	return 0;
 }
 
+TEST_FIXTURE(create_objects, free_objects);
+
 static void
 affect(int i, enum effect_kind kind, double magnitude)
 {
@@ -54,10 +56,8 @@ choose(void)
 	return text;
 }
 
-static void
-most_affected_busy_objects_of_each_kind_are_chosen(void **state)
+TEST(most_affected_busy_objects_of_each_kind_are_chosen)
 {
-	UNUSED(state);
 	assert_string_equal(choose(), " 00");
 	for (int i = 10; i < 20; i++)
 		affect(i, EFFECT_FEWER, i);
@@ -68,10 +68,8 @@ most_affected_busy_objects_of_each_kind_are_chosen(void **state)
 	assert_string_equal(choose(), " 17 05 16");
 }
 
-static void
-canary_grows_only_for_a_new_kind_of_difference(void **state)
+TEST(canary_grows_only_for_a_new_kind_of_difference)
 {
-	UNUSED(state);
 	all[0].treated = true;
 	assert_string_equal(choose(), "");
 	affect(7, EFFECT_FEWER, 1);
@@ -81,22 +79,18 @@ canary_grows_only_for_a_new_kind_of_difference(void **state)
 	assert_string_equal(choose(), "");
 }
 
-static void
-affected_object_needs_traffic(void **state)
+TEST(affected_object_needs_traffic)
 {
-	UNUSED(state);
 	all[7].step.has_traffic = false;
 	assert_null(canary_missing_traffic(&objects, false, region_arena));
 	all[7].stress_differs = true;
 	assert_non_null(strstr(canary_missing_traffic(&objects, false, region_arena), "to 07"));
 }
 
-static void
-lasting_difference_must_have_been_applied(void **state)
+TEST(lasting_difference_must_have_been_applied)
 {
 	bool expected;
 
-	UNUSED(state);
 	all[7].step.differed_s[EFFECT_FEWER] = 10;
 	assert_null(canary_missing_exposure(&objects, 60, region_arena, &expected));
 	affect(7, EFFECT_FEWER, 1);
@@ -110,15 +104,13 @@ lasting_difference_must_have_been_applied(void **state)
 	assert_null(canary_missing_exposure(&objects, 59, region_arena, &expected));
 }
 
-static void
-new_leader_counts_no_tick_twice(void **state)
+TEST(new_leader_counts_no_tick_twice)
 {
 	struct rollout_analysis *first = rollout_analysis_new(), *second = rollout_analysis_new();
 	struct pipeline_tick tick = { .tick_ns = T0 * NS_PER_S, .period_ns = NS_PER_S };
 	struct rollout_judgment judgment;
 	struct row_rollout row;
 
-	(void)state;
 	row_rollout_read(ROW_WRITE(region_arena, rollout, .step = value_string_c("canary")), &row);
 	rollout_analysis_sync(first, &row, &tick.active, &tick.active);
 	rollout_analysis_judge(first, &tick, region_arena, &judgment);
@@ -132,19 +124,4 @@ new_leader_counts_no_tick_twice(void **state)
 	assert_false(rollout_analysis_has_counted(second, &tick));
 	rollout_analysis_free(first);
 	rollout_analysis_free(second);
-}
-
-int
-main(void)
-{
-#define CANARY_TEST(name) cmocka_unit_test_setup_teardown(name, create_objects, free_objects)
-	const struct CMUnitTest tests[] = {
-		CANARY_TEST(most_affected_busy_objects_of_each_kind_are_chosen),
-		CANARY_TEST(canary_grows_only_for_a_new_kind_of_difference),
-		CANARY_TEST(affected_object_needs_traffic),
-		CANARY_TEST(lasting_difference_must_have_been_applied),
-		CANARY_TEST(new_leader_counts_no_tick_twice),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

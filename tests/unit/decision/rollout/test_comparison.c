@@ -140,8 +140,7 @@ check(const struct scenario *scenarios, size_t n, enum row_verdict verdict)
 	assert_int_equal(n_wrong, 0);
 }
 
-static void
-harm_to_one_target_fails(void **state)
+TEST(harm_to_one_target_fails)
 {
 	static const struct scenario cases[] = {
 		{ WANTS "1", WANTS "1", "o0: 10 -> 1 replicas", .baseline_data = FLOOR(10) },
@@ -165,12 +164,10 @@ harm_to_one_target_fails(void **state)
 		{ WANTS "10", WANTS "1 if " AT " < 5 else := 10", "10 -> 1", .election = 9 },
 	};
 
-	UNUSED(state);
 	check(cases, ARRAY_LEN(cases), ROW_VERDICT_FAILED);
 }
 
-static void
-harm_to_one_circuit_fails(void **state)
+TEST(harm_to_one_circuit_fails)
 {
 	static const struct scenario cases[] = {
 		{ ERRORS(0.1), ERRORS(0.1) "open if input.service == \"o7\"",
@@ -187,12 +184,10 @@ harm_to_one_circuit_fails(void **state)
 		{ TIMEOUT(2000), TIMEOUT(x), "invalid settings", .ticks = 3 },
 	};
 
-	UNUSED(state);
 	check(cases, ARRAY_LEN(cases), ROW_VERDICT_FAILED);
 }
 
-static void
-harmless_changes_pass_and_are_listed(void **state)
+TEST(harmless_changes_pass_and_are_listed)
 {
 	static const struct scenario cases[] = {
 		{ WANTS "10", WANTS "5 + 5", "no decision differs", .replicas = 20 },
@@ -221,20 +216,16 @@ harmless_changes_pass_and_are_listed(void **state)
 		{ ERRORS(0.1), BREAKER "open := true", "open", .rules = "{\"max_affected_calls_percent\": 100}" },
 	};
 
-	UNUSED(state);
 	check(cases, ARRAY_LEN(cases), ROW_VERDICT_PASSED);
 }
 
-static void
-recent_excess_holds_the_step(void **state)
+TEST(recent_excess_holds_the_step)
 {
-	UNUSED(state);
 	check(&(struct scenario){ WANTS "10", WANTS "1 if " AT " > 37 else := 10", "10 -> 1",
 	    .ticks = 40 }, 1, ROW_VERDICT_PENDING);
 }
 
-static void
-only_applied_differences_are_in_effect(void **state)
+TEST(only_applied_differences_are_in_effect)
 {
 	static const struct {
 		struct scenario s;
@@ -253,7 +244,6 @@ only_applied_differences_are_in_effect(void **state)
 	};
 	struct run r;
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		play(&cases[i].s, &r);
 		if (r.status.changes != cases[i].changes || r.was_in_effect != cases[i].in_effect ||
@@ -266,8 +256,7 @@ only_applied_differences_are_in_effect(void **state)
 }
 
 /* The candidate has 3 replicas instead of 5 in the second hour, and the leader changes often. */
-static void
-timeline_merges_periods_and_keeps_two_days(void **state)
+TEST(timeline_merges_periods_and_keeps_two_days)
 {
 	static const struct {
 		uint64_t seconds;
@@ -283,7 +272,6 @@ timeline_merges_periods_and_keeps_two_days(void **state)
 	struct fixture w;
 	uint64_t s = 0;
 
-	UNUSED(state);
 	fixture_init(&w, NULL, NULL, "{}");
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		struct value periods;
@@ -298,19 +286,4 @@ timeline_merges_periods_and_keeps_two_days(void **state)
 		rollout_timeline_load(&timeline, periods);
 	}
 	fixture_fini(&w);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(harm_to_one_target_fails),
-		cmocka_unit_test(harm_to_one_circuit_fails),
-		cmocka_unit_test(harmless_changes_pass_and_are_listed),
-		cmocka_unit_test(recent_excess_holds_the_step),
-		cmocka_unit_test(only_applied_differences_are_in_effect),
-		cmocka_unit_test(timeline_merges_periods_and_keeps_two_days),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -172,8 +172,7 @@ check(const struct scenario *scenarios, size_t n, enum row_verdict want)
 #define FAULT(mask, ...) .faults[0] = { .objects = mask, __VA_ARGS__ }
 #define ALSO(mask, ...) .faults[1] = { .objects = mask, __VA_ARGS__ }
 
-static void
-harm_fails_in_time(void **state)
+TEST(harm_fails_in_time)
 {
 	static const struct scenario scenarios[] = {
 		CASE("errors", FAULT(CART, .errors = 0.06), .runs = 50),
@@ -202,12 +201,10 @@ harm_fails_in_time(void **state)
 		    "p99 250 ms -> 2.4 s; other objects unchanged"),
 	};
 
-	(void)state;
 	check(scenarios, ARRAY_LEN(scenarios), ROW_VERDICT_FAILED);
 }
 
-static void
-noise_and_unrelated_incidents_pass(void **state)
+TEST(noise_and_unrelated_incidents_pass)
 {
 	static const struct scenario scenarios[] = {
 		CASE("noise", .errors = 0.02, .noisy = true, .rate = 20, .length_s = 1800,
@@ -225,12 +222,10 @@ noise_and_unrelated_incidents_pass(void **state)
 		CASE("same decisions", FAULT(CART, .from_s = 50, .errors = 0.5), .differs_s = 9999),
 	};
 
-	(void)state;
 	check(scenarios, ARRAY_LEN(scenarios), ROW_VERDICT_PASSED);
 }
 
-static void
-missing_evidence_is_pending(void **state)
+TEST(missing_evidence_is_pending)
 {
 	static const struct scenario scenarios[] = {
 		CASE("incident", FAULT(ALL, .from_s = 20, .errors = 0.3)),
@@ -241,18 +236,15 @@ missing_evidence_is_pending(void **state)
 		CASE("idle", FAULT(CART, .from_s = -999, .silent = true)),
 	};
 
-	(void)state;
 	check(scenarios, ARRAY_LEN(scenarios), ROW_VERDICT_PENDING);
 }
 
-static void
-result_is_bounded_and_a_malformed_checkpoint_is_safe(void **state)
+TEST(result_is_bounded_and_a_malformed_checkpoint_is_safe)
 {
 	struct outcomes_result result;
 	struct outcomes *outcomes;
 	struct fixture w;
 
-	(void)state;
 	fixture_init(&w, NULL, NULL, "{}");
 	outcomes = outcomes_new(fixture_json(&w,
 	    "{\"tested\": {\"\": [-1, 1e300, \"x\"], \"a\": 1}, \"controls\": []}"));
@@ -266,17 +258,4 @@ result_is_bounded_and_a_malformed_checkpoint_is_safe(void **state)
 	assert_false(result.has_calls);
 	outcomes_free(outcomes);
 	fixture_fini(&w);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(harm_fails_in_time),
-		cmocka_unit_test(noise_and_unrelated_incidents_pass),
-		cmocka_unit_test(missing_evidence_is_pending),
-		cmocka_unit_test(result_is_bounded_and_a_malformed_checkpoint_is_safe),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

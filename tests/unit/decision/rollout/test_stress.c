@@ -146,13 +146,11 @@ check(const struct setup *setup, const struct change *changes, size_t n)
 	check(setup, (const struct change[]){ __VA_ARGS__ }, \
 	    ARRAY_LEN(((const struct change[]){ __VA_ARGS__ })))
 
-static void
-guard_settings_fail_only_if_they_prevent_scaling(void **state)
+TEST(guard_settings_fail_only_if_they_prevent_scaling)
 {
 	const struct setup setup = { ROW_TARGET, "scaling", { "scaling/scaling" }, .input = LIVE,
 		.spec = ", \"metrics\": [{\"name\": \"request_rate\", \"per_replica\": 50}]" };
 
-	UNUSED(state);
 	CHECK(&setup,
 	    { PEAK, .data = TARGETS("\"scale_up\": {\"select\": \"disabled\"}"), .summary = "web: at 4 times "
 		"the load, the active version has 24 replicas after 3 min and the "
@@ -171,8 +169,7 @@ guard_settings_fail_only_if_they_prevent_scaling(void **state)
 	    { "", .data = TARGETS("\"scale_up\": {\"stabilization\": \"30s\"}, \"window\": \"2m\"") });
 }
 
-static void
-metrics_of_every_source_follow_the_load(void **state)
+TEST(metrics_of_every_source_follow_the_load)
 {
 	static const char *const entries[] = {
 		"\"name\": \"jobs\", \"per_replica\": 50",
@@ -189,7 +186,6 @@ metrics_of_every_source_follow_the_load(void **state)
 		    "\"hpa_replicas\": {\"cpu_avg\": 6}" };
 	struct arena *arena = arena_new();
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(entries) * ARRAY_LEN(settings); i++) {
 		setup.spec = arena_printf(arena, ", \"metrics\": [{%s}], \"settings\": {%s}",
 		    entries[i / ARRAY_LEN(settings)], settings[i % ARRAY_LEN(settings)]);
@@ -200,37 +196,31 @@ metrics_of_every_source_follow_the_load(void **state)
 	arena_free(arena);
 }
 
-static void
-open_dependency_freezes_the_target(void **state)
+TEST(open_dependency_freezes_the_target)
 {
 	const struct setup setup = { ROW_TARGET, "p", .rules = "desired_replicas := 6",
 		.input = LIVE, .spec = ", \"depends_on\": [\"eu/shop/circuit/pay\"]" };
 
-	UNUSED(state);
 	CHECK(&setup, { "", "6", .to = "1 if input.circuits.pay.state == \"open\"\nelse := 6" },
 	    { "open circuit", "6", "60 if input.circuits.pay.state == \"open\"\nelse := 6" });
 }
 
-static void
-forecast_follows_the_load_also_for_an_idle_target(void **state)
+TEST(forecast_follows_the_load_also_for_an_idle_target)
 {
 	struct setup setup = { ROW_TARGET, "scaling", { "scaling/scaling" },
 		.input = LIVE ", \"forecast\": {\"load\": 300, \"replicas\": 6}" };
 
-	UNUSED(state);
 	for (int i = 0; i < 2; i++, setup.input = NULL)
 		CHECK(&setup, { PEAK, "self_tuning if count(entries) == 0", .to = "" },
 		    { PEAK, "]), 100000])", .to = "]), 10])" },
 		    { "", "fallback_cpu := 0.7", .to = "fallback_cpu := 0.8" });
 }
 
-static void
-tracking_passes_with_small_changes(void **state)
+TEST(tracking_passes_with_small_changes)
 {
 	const struct setup setup = { ROW_TARGET, "tracking", { "tracking/tracking" },
 		.data = "{\"tracked\": {\"*\": {\"cpu\": 0.6}}}", .input = LIVE };
 
-	UNUSED(state);
 	CHECK(&setup, { PEAK, "\"high\": 1.2", .to = "\"high\": 12" },
 	    { PEAK, "\"low\": 0.9", .to = "\"low\": 0.09" },
 	    { PEAK, "\"low\": 0.9", "\"low\": 9",
@@ -244,8 +234,7 @@ tracking_passes_with_small_changes(void **state)
 	    { "", .data = "{\"tracked\": {\"*\": {\"cpu\": 0.48}}}" });
 }
 
-static void
-latency_and_gauges_respond_to_the_load(void **state)
+TEST(latency_and_gauges_respond_to_the_load)
 {
 	const struct setup steps = { ROW_TARGET, "step_scaling",
 		{ "examples/step_scaling/step_scaling", "lib/thresholds" },
@@ -253,7 +242,6 @@ latency_and_gauges_respond_to_the_load(void **state)
 	const struct setup queue = { ROW_TARGET, "queue_depth", { "queue_depth/queue_depth" },
 		.input = "\"metrics\": {\"queue_depth\": 0, \"queue_in_rate\": 5.5}" };
 
-	UNUSED(state);
 	CHECK(&steps, { PEAK, "replicas + 1", .to = "replicas + 0" },
 	    { PEAK, "\"low_latency_ms\": 400", .to = "\"low_latency_ms\": 4" },
 	    { PEAK, "\"latency_ms\": 1000", .to = "\"latency_ms\": 10000" },
@@ -264,12 +252,10 @@ latency_and_gauges_respond_to_the_load(void **state)
 	    { "", "\"rate\": 1,", .to = "\"rate\": 1.2," });
 }
 
-static void
-constants_and_close_thresholds_pass(void **state)
+TEST(constants_and_close_thresholds_pass)
 {
 	struct setup setup = { ROW_TARGET, "p", .rules = "desired_replicas := 6", .input = LIVE };
 
-	UNUSED(state);
 	CHECK(&setup, { "", "6", .to = "4" }, { "", "6", .to = "12" },
 	    { "", "6", .to = "ceil(input.metrics.request_rate / 50)" },
 	    { PEAK, "6", .to = "6 if input.metrics.request_rate < 600\nelse := 1" },
@@ -287,13 +273,11 @@ constants_and_close_thresholds_pass(void **state)
 	CHECK(&setup, { "", "(8", .to = "(9" }, { "other hours", "(8", .to = "(17" });
 }
 
-static void
-circuits_must_open_stay_closed_and_recover(void **state)
+TEST(circuits_must_open_stay_closed_and_recover)
 {
 	struct setup setup = { ROW_CIRCUIT, "circuit_breaker",
 		.files = { "circuit_breaker/circuit_breaker", "lib/thresholds" } };
 
-	UNUSED(state);
 	for (int i = 0; i < 2; i++, setup.spec = THRESHOLD)
 		CHECK(&setup, { "major failure", "rate\": 0.1", .to = "rate\": 1" },
 		    { "background errors", "rate\": 0.1", .to = "rate\": 0.01" },
@@ -320,33 +304,13 @@ circuits_must_open_stay_closed_and_recover(void **state)
 	CHECK(&setup, { "", .data = "{\"thresholds\": {\"circuit_error_rate\": 0.33}}" });
 }
 
-static void
-weaker_protection_of_a_dependency_needs_a_review(void **state)
-{
-	const struct setup setup = { ROW_CIRCUIT, "p",
-		.rules = "open := input.metrics.error_rate > 0.1\nsettings := {\"timeout\": \"2s\"}" };
-
-	UNUSED(state);
-	CHECK(&setup, { "overload", .spec = THRESHOLD, .held = true },
-	    { "probes", .data = CIRCUITS("\"probes\": 100"), .held = true },
-	    { "call settings", "2s", "20s", .held = true },
-	    { "call settings", "settings", "unused", .held = true }, { "", "2s", .to = "6s" },
-	    { "call settings", "2s\"}", "2s\", \"retries\": 1}", .held = true },
-	    { "call settings", "2s\"}", "2s\"} if input.circuit.state == \"closed\"\nelse := {}",
-		.held = true },
-	    { "per-request rules", "settings", "allow if input.request.vip\nsettings",
-		.held = true });
-}
-
-static void
-request_rules_are_compared_by_what_they_admit(void **state)
+TEST(request_rules_are_compared_by_what_they_admit)
 {
 	const struct setup setup = { ROW_CIRCUIT, "p", .data = "{\"vips\": {\"ann\": true}}",
 		.rules = "open := input.metrics.error_rate > 0.1\ndefault allow := false\n"
 		    "allow if data.vips[input.request.user]\nallow if input.request.rank > 5\n"
 		    "deny if input.request.batch" };
 
-	UNUSED(state);
 	CHECK(&setup, { "per-request rules", "> 5", "> 4", .held = true },
 	    { "per-request rules", "batch", "bulk", .held = true },
 	    { "per-request rules", .data = "{\"vips\": {\"bob\": true}}", .held = true },
@@ -381,15 +345,13 @@ assert_listed(struct fixture *w, const char *changes, const char *name)
 		fail_msg("%s is not in: %s", name, changes);
 }
 
-static void
-summary_lists_every_changed_setting(void **state)
+TEST(summary_lists_every_changed_setting)
 {
 	struct object_version before = { .spec = value_object_from(NULL, 0) }, after = before;
 	struct value *calls = &after.call_settings;
 	const char *changes = "";
 	struct fixture w;
 
-	UNUSED(state);
 	fixture_init(&w, NULL, NULL, "{}");
 	*calls = before.spec;
 	for (const struct call_field *f = call_fields; f->name != NULL; f++)
@@ -418,15 +380,29 @@ summary_lists_every_changed_setting(void **state)
 	fixture_fini(&w);
 }
 
-static void
-circuit_starts_from_its_live_rate(void **state)
+TEST(weaker_protection_of_a_dependency_needs_a_review)
+{
+	const struct setup setup = { ROW_CIRCUIT, "p",
+		.rules = "open := input.metrics.error_rate > 0.1\nsettings := {\"timeout\": \"2s\"}" };
+
+	CHECK(&setup, { "overload", .spec = THRESHOLD, .held = true },
+	    { "probes", .data = CIRCUITS("\"probes\": 100"), .held = true },
+	    { "call settings", "2s", "20s", .held = true },
+	    { "call settings", "settings", "unused", .held = true }, { "", "2s", .to = "6s" },
+	    { "call settings", "2s\"}", "2s\", \"retries\": 1}", .held = true },
+	    { "call settings", "2s\"}", "2s\"} if input.circuit.state == \"closed\"\nelse := {}",
+		.held = true },
+	    { "per-request rules", "settings", "allow if input.request.vip\nsettings",
+		.held = true });
+}
+
+TEST(circuit_starts_from_its_live_rate)
 {
 	const struct setup setup = { ROW_CIRCUIT, "p",
 		.rules = "open := input.metrics.error_rate > 0.1" };
 	const struct change change = { .data = CIRCUITS("\"min_volume\": 1000") };
 	struct fixture w;
 
-	UNUSED(state);
 	begin(&w, &setup);
 	assert_int_equal(run(&w, &setup, &change).verdict, ROW_VERDICT_FAILED);
 	fixture_calls(&w, "a", "eu/shop/circuit/pay", 40, 1000, 0);
@@ -434,14 +410,12 @@ circuit_starts_from_its_live_rate(void **state)
 	fixture_fini(&w);
 }
 
-static void
-running_out_of_fuel_is_inconclusive(void **state)
+TEST(running_out_of_fuel_is_inconclusive)
 {
 	const struct setup setup = { ROW_TARGET, "p", .rules = "desired_replicas := 6" };
 	struct stress_result result;
 	struct fixture w;
 
-	UNUSED(state);
 	begin(&w, &setup);
 	result = run(&w, &setup, &(struct change){ .fuel = 100000 });
 	assert_int_equal(result.verdict, ROW_VERDICT_INCONCLUSIVE);
@@ -449,15 +423,13 @@ running_out_of_fuel_is_inconclusive(void **state)
 	fixture_fini(&w);
 }
 
-static void
-findings_are_bounded_and_keep_the_most_severe(void **state)
+TEST(findings_are_bounded_and_keep_the_most_severe)
 {
 	struct arena *arena = arena_new();
 	struct stress_result result = { ROW_VERDICT_INCONCLUSIVE, .scenario = "", .summary = "" };
 	struct value findings = VALUE_UNDEF;
 	struct str summary;
 
-	UNUSED(state);
 	assert_int_equal(stress_findings_verdict(findings, &summary), ROW_VERDICT_PASSED);
 	for (int i = 0; i < 4 * STRESS_FINDINGS_MAX; i++) {
 		result.key = str_from_c(arena_printf(arena, "%d", i / 2));
@@ -470,27 +442,4 @@ findings_are_bounded_and_keep_the_most_severe(void **state)
 	assert_int_equal(stress_findings_verdict(findings, &summary), ROW_VERDICT_FAILED);
 	assert_true(str_eq_c(summary, "worse"));
 	arena_free(arena);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(guard_settings_fail_only_if_they_prevent_scaling),
-		cmocka_unit_test(metrics_of_every_source_follow_the_load),
-		cmocka_unit_test(open_dependency_freezes_the_target),
-		cmocka_unit_test(forecast_follows_the_load_also_for_an_idle_target),
-		cmocka_unit_test(tracking_passes_with_small_changes),
-		cmocka_unit_test(latency_and_gauges_respond_to_the_load),
-		cmocka_unit_test(constants_and_close_thresholds_pass),
-		cmocka_unit_test(circuits_must_open_stay_closed_and_recover),
-		cmocka_unit_test(request_rules_are_compared_by_what_they_admit),
-		cmocka_unit_test(summary_lists_every_changed_setting),
-		cmocka_unit_test(weaker_protection_of_a_dependency_needs_a_review),
-		cmocka_unit_test(circuit_starts_from_its_live_rate),
-		cmocka_unit_test(running_out_of_fuel_is_inconclusive),
-		cmocka_unit_test(findings_are_bounded_and_keep_the_most_severe),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,15 +2,10 @@
 #pragma once
 
 #include <math.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
 
-#include <cmocka.h>
-
 #include "decision/decision.h"
+#include "unit/harness.h"
 
 enum { PERIOD_S = 10, START_S = 1000000 };
 #define S(s) ((int64_t)(s)*NS_PER_S)

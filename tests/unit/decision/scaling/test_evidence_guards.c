@@ -5,8 +5,7 @@ enum { ROUNDS = 200, TICKS = 100 };
 
 /* Long and short window */
 
-static void
-scale_in_is_limited_by_both_windows(void **state)
+TEST(scale_in_is_limited_by_both_windows)
 {
 	static const struct {
 		int mode, long_window, narrow, want;
@@ -30,7 +29,6 @@ scale_in_is_limited_by_both_windows(void **state)
 		{ SCALE_WINDOWS_PANIC, 4, 5, 5 },
 	};
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		struct bench b;
 		uint32_t got;
@@ -47,12 +45,10 @@ scale_in_is_limited_by_both_windows(void **state)
 	}
 }
 
-static void
-short_window_is_skipped_if_irrelevant(void **state)
+TEST(short_window_is_skipped_if_irrelevant)
 {
 	struct bench b;
 
-	UNUSED(state);
 	bench_init(&b, 10);
 	b.settings.windows = SCALE_WINDOWS_IN;
 	propose_count(&b, 10);
@@ -63,12 +59,10 @@ short_window_is_skipped_if_irrelevant(void **state)
 
 /* The load rose once and needs 14 replicas. The long window lags, so it
  * proposes 20 when 14 are right, or 12 when 18 are needed. */
-static void
-short_window_decides_during_scale_out(void **state)
+TEST(short_window_decides_during_scale_out)
 {
 	struct bench b;
 
-	UNUSED(state);
 	bench_init(&b, 10);
 	b.settings.windows = SCALE_WINDOWS_BOTH;
 	b.relative = true;
@@ -86,12 +80,10 @@ short_window_decides_during_scale_out(void **state)
 
 /* The short window proposes less or nothing, and replicas are still missing or
  * starting. */
-static void
-absolute_scale_out_is_never_delayed(void **state)
+TEST(absolute_scale_out_is_never_delayed)
 {
 	struct bench b;
 
-	UNUSED(state);
 	for (int narrow = -1; narrow < 20; narrow += 5) {
 		bench_init(&b, 4);
 		scale_settings_init(&b.settings);
@@ -109,13 +101,11 @@ absolute_scale_out_is_never_delayed(void **state)
 
 /* Tolerance and missing evidence */
 
-static void
-each_direction_has_its_tolerance(void **state)
+TEST(each_direction_has_its_tolerance)
 {
 	struct scale_proposal p = number(11);
 	struct bench b;
 
-	UNUSED(state);
 	bench_init(&b, 10);
 	b.settings.up_tolerance = 5;
 	b.settings.down_tolerance = 40;
@@ -137,12 +127,10 @@ each_direction_has_its_tolerance(void **state)
 }
 
 /* As in the HPA, a missing metric blocks only scale-in. */
-static void
-a_missing_metric_stops_scale_in_only(void **state)
+TEST(a_missing_metric_stops_scale_in_only)
 {
 	struct bench b;
 
-	UNUSED(state);
 	bench_init(&b, 10);
 	b.input.evidence.missing_metrics = "cpu_avg is missing";
 	assert_int_equal(propose_count(&b, 8), 10);
@@ -153,13 +141,11 @@ a_missing_metric_stops_scale_in_only(void **state)
 	bench_fini(&b);
 }
 
-static void
-a_missing_proposal_stops_scale_in_only(void **state)
+TEST(a_missing_proposal_stops_scale_in_only)
 {
 	struct scale_proposal p = number(8);
 	struct bench b;
 
-	UNUSED(state);
 	bench_init(&b, 10);
 	p.parts = "queue 8";
 	p.missing = "cpu";
@@ -173,12 +159,10 @@ a_missing_proposal_stops_scale_in_only(void **state)
 
 /* Consecutive ticks */
 
-static void
-scale_in_needs_consecutive_votes(void **state)
+TEST(scale_in_needs_consecutive_votes)
 {
 	struct bench b;
 
-	UNUSED(state);
 	bench_init(&b, 10);
 	b.settings.scale_down_stabilization_s = 3 * PERIOD_S;
 	assert_int_equal(propose_count(&b, 8), 10);
@@ -193,12 +177,10 @@ scale_in_needs_consecutive_votes(void **state)
 }
 
 /* A stabilization window of N periods requires N consecutive ticks. */
-static void
-votes_equal_brute_force(void **state)
+TEST(votes_equal_brute_force)
 {
 	struct rng rng;
 
-	UNUSED(state);
 	rng_seed(&rng, 31);
 	for (unsigned round = 0; round < ROUNDS; round++) {
 		int64_t up_votes = 1 + (int64_t)rng_below(&rng, 5), votes = 0;
@@ -225,12 +207,10 @@ votes_equal_brute_force(void **state)
 /* Scale-in check */
 
 /* Ten replicas at 30% with a target of 60% need five. */
-static void
-scale_in_stops_before_triggering_scale_out(void **state)
+TEST(scale_in_stops_before_triggering_scale_out)
 {
 	struct bench b;
 
-	UNUSED(state);
 	bench_init(&b, 10);
 	b.settings.scale_in_check = 1;
 	b.per_replica = 0.6;
@@ -244,12 +224,10 @@ scale_in_stops_before_triggering_scale_out(void **state)
 	bench_fini(&b);
 }
 
-static void
-a_projection_needs_a_metric_that_is_inverse_to_size(void **state)
+TEST(a_projection_needs_a_metric_that_is_inverse_to_size)
 {
 	struct bench b;
 
-	UNUSED(state);
 	bench_init(&b, 10);
 	b.settings.scale_in_check = 1;
 	b.input.lacks_inverse_metric = true;
@@ -260,12 +238,10 @@ a_projection_needs_a_metric_that_is_inverse_to_size(void **state)
 	bench_fini(&b);
 }
 
-static void
-scale_in_is_never_reversed_immediately(void **state)
+TEST(scale_in_is_never_reversed_immediately)
 {
 	struct rng rng;
 
-	UNUSED(state);
 	rng_seed(&rng, 8);
 	for (unsigned round = 0; round < ROUNDS * 20; round++) {
 		uint32_t desired = 1 + (uint32_t)rng_below(&rng, 300), n;
@@ -286,12 +262,10 @@ scale_in_is_never_reversed_immediately(void **state)
 
 /* Fallback */
 
-static void
-without_evidence_for_long_the_fallback_holds(void **state)
+TEST(without_evidence_for_long_the_fallback_holds)
 {
 	struct bench b;
 
-	UNUSED(state);
 	bench_init(&b, 3);
 	b.settings.fallback_replicas = 6;
 	b.input.evidence.agents_now = 0;
@@ -312,12 +286,10 @@ without_evidence_for_long_the_fallback_holds(void **state)
 }
 
 /* Otherwise every idle night would raise the target to its fallback. */
-static void
-idle_target_does_not_use_fallback(void **state)
+TEST(idle_target_does_not_use_fallback)
 {
 	struct bench b;
 
-	UNUSED(state);
 	bench_init(&b, 3);
 	b.settings.fallback_replicas = 6;
 	b.settings.fallback_s = 60;
@@ -327,13 +299,11 @@ idle_target_does_not_use_fallback(void **state)
 	bench_fini(&b);
 }
 
-static void
-a_policy_that_fails_for_long_is_no_evidence(void **state)
+TEST(a_policy_that_fails_for_long_is_no_evidence)
 {
 	struct scale_proposal failed = { .outcome = POLICY_FAILED };
 	struct bench b;
 
-	UNUSED(state);
 	bench_init(&b, 3);
 	b.settings.fallback_replicas = 6;
 	b.settings.fallback_s = 60;
@@ -346,12 +316,10 @@ a_policy_that_fails_for_long_is_no_evidence(void **state)
 /* Monotonicity */
 
 /* The same tick with less evidence never yields fewer replicas. */
-static void
-less_evidence_never_removes_more_replicas(void **state)
+TEST(less_evidence_never_removes_more_replicas)
 {
 	struct rng rng;
 
-	UNUSED(state);
 	rng_seed(&rng, 2024);
 	for (unsigned round = 0; round < ROUNDS * 10; round++) {
 		struct bench good, poor;
@@ -377,12 +345,10 @@ less_evidence_never_removes_more_replicas(void **state)
 	}
 }
 
-static void
-p99_in_the_overflow_bucket_blocks_only_scale_in(void **state)
+TEST(p99_in_the_overflow_bucket_blocks_only_scale_in)
 {
 	struct bench b;
 
-	UNUSED(state);
 	bench_init(&b, 10);
 	b.input.evidence.p99_overflows = true;
 	assert_int_equal(propose_count(&b, 4), 10);
@@ -391,33 +357,4 @@ p99_in_the_overflow_bucket_blocks_only_scale_in(void **state)
 	b.input.evidence.p99_overflows = true;
 	assert_int_equal(propose_count(&b, 12), 12);
 	bench_fini(&b);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(scale_in_is_limited_by_both_windows),
-		cmocka_unit_test(
-		    short_window_is_skipped_if_irrelevant),
-		cmocka_unit_test(short_window_decides_during_scale_out),
-		cmocka_unit_test(absolute_scale_out_is_never_delayed),
-		cmocka_unit_test(each_direction_has_its_tolerance),
-		cmocka_unit_test(a_missing_metric_stops_scale_in_only),
-		cmocka_unit_test(a_missing_proposal_stops_scale_in_only),
-		cmocka_unit_test(scale_in_needs_consecutive_votes),
-		cmocka_unit_test(votes_equal_brute_force),
-		cmocka_unit_test(scale_in_stops_before_triggering_scale_out),
-		cmocka_unit_test(
-		    a_projection_needs_a_metric_that_is_inverse_to_size),
-		cmocka_unit_test(
-		    scale_in_is_never_reversed_immediately),
-		cmocka_unit_test(without_evidence_for_long_the_fallback_holds),
-		cmocka_unit_test(idle_target_does_not_use_fallback),
-		cmocka_unit_test(a_policy_that_fails_for_long_is_no_evidence),
-		cmocka_unit_test(less_evidence_never_removes_more_replicas),
-		cmocka_unit_test(p99_in_the_overflow_bucket_blocks_only_scale_in),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,12 +3,10 @@
 
 enum { TICKS = 120, ROUNDS = 200 };
 
-static void
-the_trace_names_the_guards_that_changed_the_number(void **state)
+TEST(the_trace_names_the_guards_that_changed_the_number)
 {
 	struct bench b;
 
-	UNUSED(state);
 	bench_init(&b, 3);
 	b.settings.up_percent = 100;
 	b.settings.up_replicas = 4;
@@ -30,8 +28,7 @@ the_trace_names_the_guards_that_changed_the_number(void **state)
 	bench_fini(&b);
 }
 
-static void
-missing_evidence_blocks_scale_in(void **state)
+TEST(missing_evidence_blocks_scale_in)
 {
 	static const struct decision_evidence poor[] = {
 		{ .warm = false, .samples = 9, .coverage = 1, .agents_now = 1 },
@@ -40,7 +37,6 @@ missing_evidence_blocks_scale_in(void **state)
 		{ .warm = true, .samples = 9, .coverage = 1, .agents_now = 0 },
 	};
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(poor); i++) {
 		struct bench b;
 
@@ -56,12 +52,10 @@ missing_evidence_blocks_scale_in(void **state)
 	}
 }
 
-static void
-undefined_result_keeps_the_count(void **state)
+TEST(undefined_result_keeps_the_count)
 {
 	struct bench b;
 
-	UNUSED(state);
 	bench_init(&b, 5);
 	assert_int_equal(decide(&b, (struct scale_proposal){
 	    .outcome = POLICY_UNDEFINED }), 5);
@@ -78,13 +72,11 @@ undefined_result_keeps_the_count(void **state)
 	bench_fini(&b);
 }
 
-static void
-a_ratio_close_to_one_changes_nothing(void **state)
+TEST(a_ratio_close_to_one_changes_nothing)
 {
 	struct scale_proposal p = number(22);
 	struct bench b;
 
-	UNUSED(state);
 	bench_init(&b, 20);
 	p.has_ratio = true;
 	p.ratio = 1.1;
@@ -98,13 +90,11 @@ a_ratio_close_to_one_changes_nothing(void **state)
 }
 
 /* An absolute count has no tolerance. */
-static void
-absolute_proposal_ignores_tolerance(void **state)
+TEST(absolute_proposal_ignores_tolerance)
 {
 	struct scale_proposal p = number(46);
 	struct bench b;
 
-	UNUSED(state);
 	bench_init(&b, 45);
 	assert_int_equal(propose_count(&b, 46), 46);
 	assert_int_equal(propose_count(&b, 45), 45);
@@ -137,12 +127,10 @@ brute_force(const uint32_t *proposals, unsigned now, uint32_t desired, int64_t u
 	return MIN(MAX(desired, low), high);
 }
 
-static void
-stabilization_equals_brute_force(void **state)
+TEST(stabilization_equals_brute_force)
 {
 	struct rng rng;
 
-	UNUSED(state);
 	rng_seed(&rng, 42);
 	for (unsigned round = 0; round < ROUNDS; round++) {
 		uint32_t proposals[TICKS + 1], spread;
@@ -168,15 +156,13 @@ stabilization_equals_brute_force(void **state)
 }
 
 /* Slots are then wider than a tick, so the window is at most 1/30 too long. */
-static void
-long_windows_are_never_too_short(void **state)
+TEST(long_windows_are_never_too_short)
 {
 	enum { LONG = 1200 };
 	static uint32_t proposals[LONG + 1];
 	struct bench b;
 	struct rng rng;
 
-	UNUSED(state);
 	rng_seed(&rng, 5);
 	bench_init(&b, 50);
 	b.settings.scale_down_stabilization_s = 3600;
@@ -194,12 +180,10 @@ long_windows_are_never_too_short(void **state)
 	bench_fini(&b);
 }
 
-static void
-a_new_target_loses_nothing_at_its_first_tick(void **state)
+TEST(a_new_target_loses_nothing_at_its_first_tick)
 {
 	struct bench b;
 
-	UNUSED(state);
 	bench_init(&b, 5);
 	b.settings.scale_down_stabilization_s = 300;
 	assert_int_equal(propose_count(&b, 1), 5);
@@ -207,12 +191,10 @@ a_new_target_loses_nothing_at_its_first_tick(void **state)
 	bench_fini(&b);
 }
 
-static void
-another_policy_starts_without_recommendations(void **state)
+TEST(another_policy_starts_without_recommendations)
 {
 	struct bench b;
 
-	UNUSED(state);
 	bench_init(&b, 5);
 	b.settings.scale_down_stabilization_s = 300;
 	b.settings.up_replicas = 4;
@@ -234,12 +216,10 @@ another_policy_starts_without_recommendations(void **state)
 	bench_fini(&b);
 }
 
-static void
-restore_passes_rate_limits_and_is_stabilized(void **state)
+TEST(restore_passes_rate_limits_and_is_stabilized)
 {
 	struct bench b;
 
-	UNUSED(state);
 	bench_init(&b, 2);
 	b.settings.scale_down_stabilization_s = 300;
 	b.settings.up_replicas = 1;
@@ -260,12 +240,10 @@ restore_passes_rate_limits_and_is_stabilized(void **state)
 
 /* Rate limits and cooldown */
 
-static void
-rates_are_budgets_over_past_events(void **state)
+TEST(rates_are_budgets_over_past_events)
 {
 	struct rng rng;
 
-	UNUSED(state);
 	rng_seed(&rng, 77);
 	for (unsigned round = 0; round < ROUNDS; round++) {
 		uint32_t was[TICKS + 1];
@@ -300,12 +278,10 @@ rates_are_budgets_over_past_events(void **state)
 	}
 }
 
-static void
-percentage_limit_allows_one_from_zero(void **state)
+TEST(percentage_limit_allows_one_from_zero)
 {
 	struct bench b;
 
-	UNUSED(state);
 	bench_init(&b, 0);
 	b.settings.up_replicas = 0;
 	b.settings.up_percent = 100;
@@ -316,12 +292,10 @@ percentage_limit_allows_one_from_zero(void **state)
 	bench_fini(&b);
 }
 
-static void
-by_default_four_or_twice_as_many_are_added(void **state)
+TEST(by_default_four_or_twice_as_many_are_added)
 {
 	struct bench b;
 
-	UNUSED(state);
 	bench_init(&b, 1);
 	b.settings.up_replicas = 4;
 	b.settings.up_percent = 100;
@@ -335,12 +309,10 @@ by_default_four_or_twice_as_many_are_added(void **state)
 	bench_fini(&b);
 }
 
-static void
-cool_down_stops_scale_in_only(void **state)
+TEST(cool_down_stops_scale_in_only)
 {
 	struct bench b;
 
-	UNUSED(state);
 	bench_init(&b, 5);
 	b.settings.cooldown_s = 60;
 	assert_int_equal(propose_count(&b, 6), 6);
@@ -356,12 +328,10 @@ cool_down_stops_scale_in_only(void **state)
 
 /* Observed replicas */
 
-static void
-steps_are_not_added_to_steps(void **state)
+TEST(steps_are_not_added_to_steps)
 {
 	struct bench b;
 
-	UNUSED(state);
 	bench_init(&b, 3);
 	b.relative = true;
 	b.step = 2;
@@ -383,12 +353,10 @@ steps_are_not_added_to_steps(void **state)
 }
 
 /* The last replicas appeared three seconds ago, so the short window predates them. */
-static void
-next_step_waits_for_measurements(void **state)
+TEST(next_step_waits_for_measurements)
 {
 	struct bench b;
 
-	UNUSED(state);
 	bench_init(&b, 5);
 	b.relative = true;
 	b.step = 2;
@@ -402,12 +370,10 @@ next_step_waits_for_measurements(void **state)
 	bench_fini(&b);
 }
 
-static void
-absolute_proposal_does_not_wait(void **state)
+TEST(absolute_proposal_does_not_wait)
 {
 	struct bench b;
 
-	UNUSED(state);
 	bench_init(&b, 3);
 	b.input.observed_known = true;
 	b.input.observed = 3;
@@ -417,12 +383,10 @@ absolute_proposal_does_not_wait(void **state)
 	bench_fini(&b);
 }
 
-static void
-a_target_without_progress_is_stuck(void **state)
+TEST(a_target_without_progress_is_stuck)
 {
 	struct bench b;
 
-	UNUSED(state);
 	bench_init(&b, 3);
 	b.relative = true;
 	b.step = 2;
@@ -443,12 +407,10 @@ a_target_without_progress_is_stuck(void **state)
 }
 
 /* Starting replicas inflate utilization until they are ready. */
-static void
-replicas_that_start_are_waited_for(void **state)
+TEST(replicas_that_start_are_waited_for)
 {
 	struct bench b;
 
-	UNUSED(state);
 	bench_init(&b, 4);
 	b.relative = true;
 	b.step = 2;
@@ -468,13 +430,11 @@ replicas_that_start_are_waited_for(void **state)
 }
 
 /* One of five never becomes ready. It delays one step, and is then ignored. */
-static void
-a_replica_that_never_gets_ready_is_given_up(void **state)
+TEST(a_replica_that_never_gets_ready_is_given_up)
 {
 	struct bench b;
 	unsigned waited = 0;
 
-	UNUSED(state);
 	bench_init(&b, 4);
 	b.relative = true;
 	b.step = 1;
@@ -500,12 +460,10 @@ a_replica_that_never_gets_ready_is_given_up(void **state)
 }
 
 /* Overload can make ready replicas fail, and then more are needed. */
-static void
-replicas_that_fail_are_not_waited_for(void **state)
+TEST(replicas_that_fail_are_not_waited_for)
 {
 	struct bench b;
 
-	UNUSED(state);
 	bench_init(&b, 5);
 	b.relative = true;
 	b.step = 1;
@@ -520,12 +478,10 @@ replicas_that_fail_are_not_waited_for(void **state)
 	bench_fini(&b);
 }
 
-static void
-target_is_stuck_until_it_converges(void **state)
+TEST(target_is_stuck_until_it_converges)
 {
 	struct bench b;
 
-	UNUSED(state);
 	bench_init(&b, 5);
 	b.relative = true;
 	b.input.observed_known = true;
@@ -546,12 +502,10 @@ target_is_stuck_until_it_converges(void **state)
 	bench_fini(&b);
 }
 
-static void
-new_decision_restarts_progress_timer(void **state)
+TEST(new_decision_restarts_progress_timer)
 {
 	struct bench b;
 
-	UNUSED(state);
 	bench_init(&b, 5);
 	b.input.observed_known = true;
 	b.input.observed = 3;
@@ -567,12 +521,10 @@ new_decision_restarts_progress_timer(void **state)
 	bench_fini(&b);
 }
 
-static void
-observe_mode_does_not_wait(void **state)
+TEST(observe_mode_does_not_wait)
 {
 	struct bench b;
 
-	UNUSED(state);
 	bench_init(&b, 5);
 	b.input.observe = b.input.observed_known = true;
 	b.input.observed = 9;
@@ -623,12 +575,10 @@ random_tick(struct bench *b, struct rng *rng)
 	in->proposal.ratio = rng_double(rng) * 3;
 }
 
-static void
-random_ticks_respect_bounds_and_evidence(void **state)
+TEST(random_ticks_respect_bounds_and_evidence)
 {
 	struct rng rng;
 
-	UNUSED(state);
 	rng_seed(&rng, 1234);
 	for (unsigned round = 0; round < ROUNDS; round++) {
 		struct bench b;
@@ -650,13 +600,37 @@ random_ticks_respect_bounds_and_evidence(void **state)
 	}
 }
 
+TEST(override_yields_only_to_spec_bounds)
+{
+	struct bench b;
+
+	bench_init(&b, 5);
+	b.input.min = 2;
+	b.input.max = 8;
+	b.input.override = "set by 0@1";
+	b.input.override_replicas = 7;
+	assert_int_equal(propose_count(&b, 3), 7);
+	assert_trace(&b, "raw 3 → override 7 (set by 0@1) → final 7");
+	assert_string_equal(b.decision.cause, "override");
+	/* The override is traced even without a change, evidence or a result. */
+	b.input.evidence = (struct decision_evidence){ 0 };
+	assert_int_equal(propose_count(&b, 6), 7);
+	assert_string_equal(b.decision.cause, "override");
+	assert_int_equal(decide(&b, (struct scale_proposal){
+	    .outcome = POLICY_FAILED, .reason = "broken" }), 7);
+	assert_string_equal(b.decision.cause, "override");
+	b.input.override_replicas = 100;
+	assert_int_equal(propose_count(&b, 3), 8);
+	b.input.override_replicas = 0;
+	assert_int_equal(propose_count(&b, 3), 2);
+	bench_fini(&b);
+}
+
 /* A new leader has only the encoded state, and must decide identically. */
-static void
-decoded_state_decides_identically(void **state)
+TEST(decoded_state_decides_identically)
 {
 	struct rng rng;
 
-	UNUSED(state);
 	rng_seed(&rng, 4321);
 	for (unsigned round = 0; round < ROUNDS / 4; round++) {
 		struct scale_memory other = { 0 };
@@ -683,71 +657,4 @@ decoded_state_decides_identically(void **state)
 		}
 		bench_fini(&b);
 	}
-}
-
-static void
-override_yields_only_to_spec_bounds(void **state)
-{
-	struct bench b;
-
-	UNUSED(state);
-	bench_init(&b, 5);
-	b.input.min = 2;
-	b.input.max = 8;
-	b.input.override = "set by 0@1";
-	b.input.override_replicas = 7;
-	assert_int_equal(propose_count(&b, 3), 7);
-	assert_trace(&b, "raw 3 → override 7 (set by 0@1) → final 7");
-	assert_string_equal(b.decision.cause, "override");
-	/* The override is traced even without a change, evidence or a result. */
-	b.input.evidence = (struct decision_evidence){ 0 };
-	assert_int_equal(propose_count(&b, 6), 7);
-	assert_string_equal(b.decision.cause, "override");
-	assert_int_equal(decide(&b, (struct scale_proposal){
-	    .outcome = POLICY_FAILED, .reason = "broken" }), 7);
-	assert_string_equal(b.decision.cause, "override");
-	b.input.override_replicas = 100;
-	assert_int_equal(propose_count(&b, 3), 8);
-	b.input.override_replicas = 0;
-	assert_int_equal(propose_count(&b, 3), 2);
-	bench_fini(&b);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(
-		    the_trace_names_the_guards_that_changed_the_number),
-		cmocka_unit_test(missing_evidence_blocks_scale_in),
-		cmocka_unit_test(undefined_result_keeps_the_count),
-		cmocka_unit_test(a_ratio_close_to_one_changes_nothing),
-		cmocka_unit_test(absolute_proposal_ignores_tolerance),
-		cmocka_unit_test(stabilization_equals_brute_force),
-		cmocka_unit_test(long_windows_are_never_too_short),
-		cmocka_unit_test(a_new_target_loses_nothing_at_its_first_tick),
-		cmocka_unit_test(another_policy_starts_without_recommendations),
-		cmocka_unit_test(restore_passes_rate_limits_and_is_stabilized),
-		cmocka_unit_test(rates_are_budgets_over_past_events),
-		cmocka_unit_test(percentage_limit_allows_one_from_zero),
-		cmocka_unit_test(by_default_four_or_twice_as_many_are_added),
-		cmocka_unit_test(cool_down_stops_scale_in_only),
-		cmocka_unit_test(steps_are_not_added_to_steps),
-		cmocka_unit_test(
-		    next_step_waits_for_measurements),
-		cmocka_unit_test(absolute_proposal_does_not_wait),
-		cmocka_unit_test(a_target_without_progress_is_stuck),
-		cmocka_unit_test(replicas_that_start_are_waited_for),
-		cmocka_unit_test(a_replica_that_never_gets_ready_is_given_up),
-		cmocka_unit_test(replicas_that_fail_are_not_waited_for),
-		cmocka_unit_test(target_is_stuck_until_it_converges),
-		cmocka_unit_test(new_decision_restarts_progress_timer),
-		cmocka_unit_test(observe_mode_does_not_wait),
-		cmocka_unit_test(random_ticks_respect_bounds_and_evidence),
-		cmocka_unit_test(
-		    override_yields_only_to_spec_bounds),
-		cmocka_unit_test(decoded_state_decides_identically),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -260,13 +260,11 @@ check_evidence(const struct fixture *f, uint32_t was, unsigned round)
 		    round, was, is);
 }
 
-static void
-result_is_between_proposal_and_current_count(void **state)
+TEST(result_is_between_proposal_and_current_count)
 {
 	struct rng rng;
 	unsigned up = 0, down = 0;
 
-	UNUSED(state);
 	rng_seed(&rng, 20);
 	for (unsigned round = 0; round < ROUNDS; round++) {
 		struct fixture f;
@@ -298,10 +296,8 @@ result_is_between_proposal_and_current_count(void **state)
 
 /* 20 are desired, 23 are observed, and 22 are proposed: as "one fewer", or as
  * the absolute count that the load needs. */
-static void
-step_below_observed_does_not_scale_out(void **state)
+TEST(step_below_observed_does_not_scale_out)
 {
-	UNUSED(state);
 	for (int kind = 0; kind < 2; kind++) {
 		struct fixture f;
 
@@ -320,12 +316,10 @@ step_below_observed_does_not_scale_out(void **state)
 
 /* At constant load there are 25% more replicas for some minutes, then too few.
  * The windows lag by a minute. */
-static void
-a_rolling_update_changes_nothing(void **state)
+TEST(a_rolling_update_changes_nothing)
 {
 	static const uint32_t there[] = { 20, 25, 25, 23, 25, 18, 20, 24, 20 };
 
-	UNUSED(state);
 	for (int kind = STEP; kind < KINDS; kind++) {
 		struct fixture f;
 
@@ -348,16 +342,4 @@ a_rolling_update_changes_nothing(void **state)
 		}
 		bench_fini(&f.b);
 	}
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(result_is_between_proposal_and_current_count),
-		cmocka_unit_test(step_below_observed_does_not_scale_out),
-		cmocka_unit_test(a_rolling_update_changes_nothing),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,12 +1,6 @@
 /* Tests of the hourly replica baseline and the anomaly threshold. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "decision/decision.h"
+#include "unit/harness.h"
 
 enum { NOW = 472222, WEEK = 7 * 24 };
 
@@ -52,12 +46,10 @@ assert_band(const struct target *t, unsigned days, uint32_t low, uint32_t high)
 	assert_int_equal(band.high, high);
 }
 
-static void
-new_target_has_no_baseline(void **state)
+TEST(new_target_has_no_baseline)
 {
 	struct target t = new_target();
 
-	UNUSED(state);
 	assert_band(&t, 0, 0, 0);
 	for (int i = 0; i < 22; i++)
 		record_hour(&t, 3, 3);
@@ -67,12 +59,10 @@ new_target_has_no_baseline(void **state)
 	arena_free(t.arena);
 }
 
-static void
-band_includes_adjacent_hours(void **state)
+TEST(band_includes_adjacent_hours)
 {
 	struct target t = new_target();
 
-	UNUSED(state);
 	for (int day = 1; day <= 9; day++) {
 		record_day(&t);
 		assert_band(&t, (unsigned)MIN(day, 7), 4, 4);
@@ -87,12 +77,10 @@ band_includes_adjacent_hours(void **state)
 	arena_free(t.arena);
 }
 
-static void
-the_same_day_of_last_week_counts_and_none_before(void **state)
+TEST(the_same_day_of_last_week_counts_and_none_before)
 {
 	struct target t = new_target();
 
-	UNUSED(state);
 	record_hour(&t, 90, 90);
 	for (int i = 1; i < WEEK; i++)
 		record_hour(&t, 4, 4);
@@ -105,14 +93,12 @@ the_same_day_of_last_week_counts_and_none_before(void **state)
 }
 
 /* The band is then read from its cache instead of being recomputed. */
-static void
-the_band_stays_while_its_hour_lasts(void **state)
+TEST(the_band_stays_while_its_hour_lasts)
 {
 	struct target t = new_target();
 	struct baseline_band band;
 	struct rng rng;
 
-	UNUSED(state);
 	rng_seed(&rng, 1);
 	for (int i = 0; i < 2 * WEEK; i++) {
 		band = baseline_at(t.usual, t.hour);
@@ -125,13 +111,11 @@ the_band_stays_while_its_hour_lasts(void **state)
 	arena_free(t.arena);
 }
 
-static void
-unchanged_baseline_is_not_rewritten(void **state)
+TEST(unchanged_baseline_is_not_rewritten)
 {
 	struct target t = new_target();
 	struct str before;
 
-	UNUSED(state);
 	record_hour(&t, 5, 9);
 	t.hour--;
 	before = t.usual;
@@ -148,12 +132,10 @@ unchanged_baseline_is_not_rewritten(void **state)
 	arena_free(t.arena);
 }
 
-static void
-hours_without_a_decision_are_not_known(void **state)
+TEST(hours_without_a_decision_are_not_known)
 {
 	struct target t = new_target();
 
-	UNUSED(state);
 	for (int i = 0; i < 30; i++)
 		record_hour(&t, 6, 6);
 	t.hour += 40; /* No leader, or an override. */
@@ -167,12 +149,10 @@ hours_without_a_decision_are_not_known(void **state)
 	arena_free(t.arena);
 }
 
-static void
-a_week_is_short_and_any_number_fits(void **state)
+TEST(a_week_is_short_and_any_number_fits)
 {
 	struct target t = new_target();
 
-	UNUSED(state);
 	for (int i = 0; i < 3 * WEEK; i++)
 		record_hour(&t, i % 2 == 0 ? 0 : SCALE_REPLICAS_MAX, UINT32_MAX);
 	assert_int_equal(t.usual.len, 350);
@@ -190,8 +170,7 @@ a_week_is_short_and_any_number_fits(void **state)
 	arena_free(t.arena);
 }
 
-static void
-damaged_baseline_reads_as_unknown(void **state)
+TEST(damaged_baseline_reads_as_unknown)
 {
 	static const char *const bad[] = { "", " ", "x", "472222", "472222 ",
 		"472222 0!", "472222 0!!(", "472222 0!!)(",
@@ -202,7 +181,6 @@ damaged_baseline_reads_as_unknown(void **state)
 	struct target t = new_target();
 	struct rng rng;
 
-	UNUSED(state);
 	t.hour = NOW + 24;
 	for (size_t i = 0; i < ARRAY_LEN(bad_bands); i++) {
 		t.usual = str_from_c(bad_bands[i]);
@@ -228,13 +206,11 @@ damaged_baseline_reads_as_unknown(void **state)
 	arena_free(t.arena);
 }
 
-static void
-anomaly_threshold_has_hysteresis(void **state)
+TEST(anomaly_threshold_has_hysteresis)
 {
 	const struct baseline_band band = { .days = 7, .low = 10, .high = 20 };
 	const struct baseline_band few = { .days = 7, .low = 1, .high = 1 };
 
-	UNUSED(state);
 	assert_false(baseline_is_anomalous(&band, 30, 50, false));
 	assert_true(baseline_is_anomalous(&band, 31, 50, false));
 	assert_true(baseline_is_anomalous(&band, 26, 50, true));
@@ -249,24 +225,4 @@ anomaly_threshold_has_hysteresis(void **state)
 	assert_false(baseline_is_anomalous(&few, 0, 50, false));
 	assert_false(baseline_is_anomalous(&band, 100000, 0, false));
 	assert_false(baseline_is_anomalous(&band, 100000, 0, true));
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(new_target_has_no_baseline),
-		cmocka_unit_test(
-		    band_includes_adjacent_hours),
-		cmocka_unit_test(
-		    the_same_day_of_last_week_counts_and_none_before),
-		cmocka_unit_test(the_band_stays_while_its_hour_lasts),
-		cmocka_unit_test(unchanged_baseline_is_not_rewritten),
-		cmocka_unit_test(hours_without_a_decision_are_not_known),
-		cmocka_unit_test(a_week_is_short_and_any_number_fits),
-		cmocka_unit_test(damaged_baseline_reads_as_unknown),
-		cmocka_unit_test(anomaly_threshold_has_hysteresis),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

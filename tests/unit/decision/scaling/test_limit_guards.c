@@ -5,8 +5,7 @@ enum { ROUNDS = 200, TICKS = 200 };
 
 /* Rate limits */
 
-static void
-select_chooses_between_rate_limits(void **state)
+TEST(select_chooses_between_rate_limits)
 {
 	static const struct {
 		int64_t select, replicas, percent;
@@ -24,7 +23,6 @@ select_chooses_between_rate_limits(void **state)
 		{ SCALE_SELECT_DISABLED, 4, 100, 20, 20 },
 	};
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		struct bench b;
 
@@ -44,10 +42,8 @@ select_chooses_between_rate_limits(void **state)
 	}
 }
 
-static void
-disabled_direction_does_not_undo_a_recent_step(void **state)
+TEST(disabled_direction_does_not_undo_a_recent_step)
 {
-	UNUSED(state);
 	for (int up = 0; up < 2; up++) {
 		uint32_t size = up ? 10 : 30;
 		struct bench b;
@@ -89,10 +85,8 @@ static const struct {
 	{ "UTC", 0x7f, 0, 1440, 1741910400, true },
 };
 
-static void
-a_schedule_follows_the_clocks_of_its_zone(void **state)
+TEST(a_schedule_follows_the_clocks_of_its_zone)
 {
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(hours); i++) {
 		struct scale_floor floor = { .zone =
 			str_from_c(hours[i].zone), .days = hours[i].days,
@@ -113,15 +107,13 @@ a_schedule_follows_the_clocks_of_its_zone(void **state)
 	}
 }
 
-static void
-trace_names_the_schedule(void **state)
+TEST(trace_names_the_schedule)
 {
 	struct scale_floor floors[] = { { .zone = STR("UTC"), .days = 0x7f,
 		.to_min = 1440, .replicas = 5 }, { .zone = STR("UTC"),
 		.days = 0x7f, .to_min = 1440, .replicas = 9 } };
 	struct bench b;
 
-	UNUSED(state);
 	bench_init(&b, 3);
 	assert_int_equal(tz_load(STR("UTC"), &floors[0].tz, NULL), OK);
 	floors[1].tz = floors[0].tz;
@@ -138,15 +130,13 @@ trace_names_the_schedule(void **state)
 
 /* Scale to zero */
 
-static void
-zero_cooldown_delays_only_the_last_replica(void **state)
+TEST(zero_cooldown_delays_only_the_last_replica)
 {
 	static const uint32_t steps[][2] = { { 0, 1 }, { 0, 1 }, { 1, 1 }, { 0, 1 }, { 0, 1 },
 		{ 0, 0 }, { 0, 0 } };
 	const struct scale_proposal undefined = { .outcome = POLICY_UNDEFINED };
 	struct bench b;
 
-	UNUSED(state);
 	bench_init(&b, 5);
 	b.settings.cooldown_s = 0;
 	b.settings.zero_cooldown_s = 2 * PERIOD_S;
@@ -161,12 +151,10 @@ zero_cooldown_delays_only_the_last_replica(void **state)
 	bench_fini(&b);
 }
 
-static void
-scale_to_zero_must_be_allowed(void **state)
+TEST(scale_to_zero_must_be_allowed)
 {
 	struct bench b;
 
-	UNUSED(state);
 	bench_init(&b, 2);
 	b.settings.scale_to_zero = 0;
 	assert_int_equal(propose_count(&b, 0), 1);
@@ -187,12 +175,10 @@ scale_to_zero_must_be_allowed(void **state)
 
 /* Freeze */
 
-static void
-an_open_circuit_freezes_scale_in(void **state)
+TEST(an_open_circuit_freezes_scale_in)
 {
 	struct bench b;
 
-	UNUSED(state);
 	bench_init(&b, 5);
 	b.input.freeze_in = b.input.freeze_out = "circuit payments is open";
 	assert_int_equal(propose_count(&b, 2), 5);
@@ -210,13 +196,11 @@ an_open_circuit_freezes_scale_in(void **state)
 
 /* Observe mode */
 
-static void
-agreement_is_a_share_of_the_time(void **state)
+TEST(agreement_is_a_share_of_the_time)
 {
 	struct bench b;
 	struct value before;
 
-	UNUSED(state);
 	bench_init(&b, 5);
 	b.input.observe = b.input.observed_known = true;
 	b.input.observed = 5;
@@ -252,12 +236,10 @@ rates(struct bench *b, double before, double now)
 	b->input.evidence.rate = now;
 }
 
-static void
-traffic_drop_blocks_scale_in(void **state)
+TEST(traffic_drop_blocks_scale_in)
 {
 	struct bench b;
 
-	UNUSED(state);
 	bench_init(&b, 9);
 	rates(&b, 100, 41);
 	assert_int_equal(propose_count(&b, 8), 8); /* A small decrease is not a drop. */
@@ -273,10 +255,8 @@ traffic_drop_blocks_scale_in(void **state)
 	bench_fini(&b);
 }
 
-static void
-longest_cooldown_is_reported(void **state)
+TEST(longest_cooldown_is_reported)
 {
-	UNUSED(state);
 	for (int64_t cooldown_s = 60; cooldown_s <= 600; cooldown_s *= 10) {
 		struct bench b;
 
@@ -291,13 +271,11 @@ longest_cooldown_is_reported(void **state)
 }
 
 /* A job that calls briefly every minute is this target's normal pattern. */
-static void
-repeated_drops_block_half_of_the_time(void **state)
+TEST(repeated_drops_block_half_of_the_time)
 {
 	unsigned held = 0;
 	struct bench b;
 
-	UNUSED(state);
 	bench_init(&b, 9);
 	rates(&b, 100, 0);
 	for (int i = 0; i < 840; i++) {
@@ -308,12 +286,10 @@ repeated_drops_block_half_of_the_time(void **state)
 	bench_fini(&b);
 }
 
-static void
-small_absolute_decrease_is_not_a_drop(void **state)
+TEST(small_absolute_decrease_is_not_a_drop)
 {
 	struct bench b;
 
-	UNUSED(state);
 	bench_init(&b, 9);
 	rates(&b, 0.9, 0);
 	assert_int_equal(propose_count(&b, 2), 2);
@@ -322,26 +298,4 @@ small_absolute_decrease_is_not_a_drop(void **state)
 	b.settings.drop_s = 0;
 	assert_int_equal(propose_count(&b, 2), 2);
 	bench_fini(&b);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(select_chooses_between_rate_limits),
-		cmocka_unit_test(disabled_direction_does_not_undo_a_recent_step),
-		cmocka_unit_test(a_schedule_follows_the_clocks_of_its_zone),
-		cmocka_unit_test(trace_names_the_schedule),
-		cmocka_unit_test(zero_cooldown_delays_only_the_last_replica),
-		cmocka_unit_test(scale_to_zero_must_be_allowed),
-		cmocka_unit_test(an_open_circuit_freezes_scale_in),
-		cmocka_unit_test(agreement_is_a_share_of_the_time),
-		cmocka_unit_test(traffic_drop_blocks_scale_in),
-		cmocka_unit_test(longest_cooldown_is_reported),
-		cmocka_unit_test(
-		    repeated_drops_block_half_of_the_time),
-		cmocka_unit_test(small_absolute_decrease_is_not_a_drop),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,12 +1,6 @@
 /* Tests of setting defaults, layers, lists and validation errors. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "decision/decision.h"
+#include "unit/harness.h"
 
 static struct value
 json(struct arena *arena, const char *text)
@@ -41,15 +35,13 @@ layer(enum row_object kind, const char *text)
 	return ret;
 }
 
-static void
-unset_settings_keep_their_values(void **state)
+TEST(unset_settings_keep_their_values)
 {
 	struct setting_layer *one = layer(false,
 	    "{\"scale_down\": {\"stabilization\": \"1m\"}, \"scale_up\": {\"tolerance\": 0}}");
 	struct setting_layer *none = layer(ROW_TARGET, "{}");
 	struct scale_settings s;
 
-	UNUSED(state);
 	scale_settings_init(&s);
 	assert_int_equal(s.scale_down_stabilization_s, 300);
 	assert_int_equal(s.window_s, 60);
@@ -64,12 +56,10 @@ unset_settings_keep_their_values(void **state)
 	setting_layer_free(NULL);
 }
 
-static void
-undefined_and_null_give_an_empty_layer(void **state)
+TEST(undefined_and_null_give_an_empty_layer)
 {
 	struct setting_layer *l = NULL;
 
-	UNUSED(state);
 	assert_int_equal(setting_layer_new(ROW_TARGET, VALUE_UNDEF, &l, NULL), OK);
 	setting_layer_free(l);
 	assert_int_equal(setting_layer_new(ROW_CIRCUIT, VALUE_NIL, &l, NULL), OK);
@@ -77,14 +67,12 @@ undefined_and_null_give_an_empty_layer(void **state)
 }
 
 /* Each default is valid as it is shown to users. */
-static void
-every_default_parses_to_itself(void **state)
+TEST(every_default_parses_to_itself)
 {
 	struct arena *arena = arena_new();
 	struct scale_settings s, initial;
 	struct breaker_settings b, breaker_initial;
 
-	UNUSED(state);
 	scale_settings_init(&initial);
 	breaker_settings_init(&breaker_initial);
 	s = initial;
@@ -113,15 +101,13 @@ every_default_parses_to_itself(void **state)
 	arena_free(arena);
 }
 
-static void
-choices_booleans_and_auto_are_parsed(void **state)
+TEST(choices_booleans_and_auto_are_parsed)
 {
 	struct setting_layer *l = layer(ROW_TARGET, "{\"metric_delay\": \"auto\","
 	    " \"short_window_mode\": \"panic\", \"scale_down\": {\"select\": \"disabled\"},"
 	    " \"scale_to_zero\": true, \"scale_in_check\": false}");
 	struct scale_settings s;
 
-	UNUSED(state);
 	scale_settings_init(&s);
 	assert_int_equal(s.windows, SCALE_WINDOWS_BOTH);
 	s.metric_delay_s = 5;
@@ -135,8 +121,7 @@ choices_booleans_and_auto_are_parsed(void **state)
 	setting_layer_free(l);
 }
 
-static void
-lists_are_replaced_as_a_whole(void **state)
+TEST(lists_are_replaced_as_a_whole)
 {
 	struct setting_layer *wide = layer(ROW_TARGET, "{\"required_proposals\": [\"a\", \"b\"]}");
 	struct setting_layer *narrow = layer(ROW_TARGET, "{\"required_proposals\": [\"c\"],"
@@ -145,7 +130,6 @@ lists_are_replaced_as_a_whole(void **state)
 	    " \"min\": 4}]}");
 	struct scale_settings s;
 
-	UNUSED(state);
 	scale_settings_init(&s);
 	scale_settings_apply(&s, wide);
 	scale_settings_apply(&s, narrow);
@@ -206,10 +190,8 @@ static const struct {
 	    "schedule[0].time_zone", "invalid" },
 };
 
-static void
-errors_give_position_and_suggestion(void **state)
+TEST(errors_give_position_and_suggestion)
 {
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(mistakes); i++) {
 		struct setting_layer *l = NULL;
 		struct diag diag = { 0 };
@@ -224,8 +206,7 @@ errors_give_position_and_suggestion(void **state)
 	}
 }
 
-static void
-inconsistent_values_are_rejected(void **state)
+TEST(inconsistent_values_are_rejected)
 {
 	static const char *const wrong[] = { "{\"scale_up\": {\"tolerance\": -1}}",
 		"{\"scale_up\": {\"tolerance\": 1001}}", "{\"scale_up\": {\"tolerance\": \"1\"}}",
@@ -234,7 +215,6 @@ inconsistent_values_are_rejected(void **state)
 		"{\"scale_up\": {\"tolerance\": null}}",
 		"[]", "7", "\"x\"" };
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(wrong); i++) {
 		struct setting_layer *l = NULL;
 		struct diag diag = { 0 };
@@ -245,14 +225,12 @@ inconsistent_values_are_rejected(void **state)
 	}
 }
 
-static void
-a_list_has_a_limit(void **state)
+TEST(a_list_has_a_limit)
 {
 	struct buf text = { 0 };
 	struct setting_layer *l = NULL;
 	struct diag diag = { 0 };
 
-	UNUSED(state);
 	buf_add_c(&text, "{\"required_proposals\": [");
 	for (unsigned i = 0; i < SETTING_LIST_MAX + 1; i++)
 		buf_printf(&text, "%s\"p%u\"", i == 0 ? "" : ",", i);
@@ -261,21 +239,4 @@ a_list_has_a_limit(void **state)
 	    ERR_INVAL);
 	assert_non_null(strstr(diag.text, "33 entries"));
 	buf_fini(&text);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(unset_settings_keep_their_values),
-		cmocka_unit_test(undefined_and_null_give_an_empty_layer),
-		cmocka_unit_test(every_default_parses_to_itself),
-		cmocka_unit_test(choices_booleans_and_auto_are_parsed),
-		cmocka_unit_test(lists_are_replaced_as_a_whole),
-		cmocka_unit_test(errors_give_position_and_suggestion),
-		cmocka_unit_test(inconsistent_values_are_rejected),
-		cmocka_unit_test(a_list_has_a_limit),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,17 +1,12 @@
 /* Helpers for simulator tests: parse a scenario and run it. */
 #pragma once
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-#include <cmocka.h>
-
 #include "bench/baselines.h"
 #include "decision/sim/internal.h"
+#include "unit/harness.h"
 
 /* Parses one scenario, which may be abbreviated as "load: 10". */
 static inline struct sim_scenario

@@ -5,22 +5,19 @@
 static const char *const rules[] = { "gobreaker", "resilience4j", "envoy",
 	"google" };
 
-static void
-healthy_service_rejects_nothing(void **state)
+TEST(healthy_service_rejects_nothing)
 {
 	struct arena *arena = arena_new();
 	struct sim_scenario s = scenario_of(arena, "duration: 2m, to: 2m, "
 	    "events: [{fails: 0.04}]");
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(rules); i++)
 		assert_true(run_of(&s, (struct sim_run_options){ .breaker =
 		    sim_breaker_find(rules[i]) }).sent > 0.99);
 	arena_free(arena);
 }
 
-static void
-each_breaker_sheds_its_share_in_an_outage(void **state)
+TEST(each_breaker_sheds_its_share_in_an_outage)
 {
 	/* gobreaker sends one probe and resilience4j ten per agent every five
 	 * seconds. Envoy admits a fifth, and Google's rule nearly all within
@@ -31,7 +28,6 @@ each_breaker_sheds_its_share_in_an_outage(void **state)
 	struct sim_scenario s = scenario_of(arena, "duration: 200s, to: 160s, "
 	    "settle_time: 10s, events: [{from: 60s, to: 160s, refuses: true}]");
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(rules); i++) {
 		struct sim_run_result r = run_of(&s,
 		    (struct sim_run_options){
@@ -45,14 +41,12 @@ each_breaker_sheds_its_share_in_an_outage(void **state)
 }
 
 /* A client-side breaker sees only its own calls. */
-static void
-one_failing_client_does_not_affect_others(void **state)
+TEST(one_failing_client_does_not_affect_others)
 {
 	struct arena *arena = arena_new();
 	struct sim_scenario s = scenario_of(arena, "duration: 3m, to: 3m, "
 	    "events: [{from: 60s, fails: 1, agent: 4}]");
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(rules); i++) {
 		double good = run_of(&s, (struct sim_run_options){ .breaker =
 		    sim_breaker_find(rules[i]) }).good;
@@ -60,17 +54,4 @@ one_failing_client_does_not_affect_others(void **state)
 		assert_true(good > 0.89 && good < 0.91);
 	}
 	arena_free(arena);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(healthy_service_rejects_nothing),
-		cmocka_unit_test(
-		    each_breaker_sheds_its_share_in_an_outage),
-		cmocka_unit_test(one_failing_client_does_not_affect_others),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -41,9 +41,37 @@ run_and_count(const struct sim_scenario *s, uint64_t seed, const char *rule)
 	return seen;
 }
 
+/* Runs a scenario under the built-in circuit policy. */
+static struct sim_run_result
+run_default(uint64_t seed, const char *text)
+{
+	struct arena *arena = arena_new();
+	struct sim_scenario s = scenario_of(arena, arena_printf(arena, "circuit: {}, %s", text));
+	struct sim_run_result result = run_of(&s, (struct sim_run_options){ .seed = seed,
+		.policy = pipeline_default_policy(), .breaker = sim_breaker_find("regent") });
+
+	arena_free(arena);
+	return result;
+}
+
+TEST(run_longer_than_a_day_counts_every_second)
+{
+	struct arena *arena = arena_new();
+	struct sim_scenario s = scenario_of(arena, "duration: 25h, from: 1450m, "
+	    "to: 25h, load: 0.2, instances: 2, "
+	    "events: [{from: 86000s, added_latency: 300ms}]");
+	struct sim_run_result result = run_of(&s, (struct sim_run_options){ 0 });
+
+	assert_float_equal(result.replica_hours, 50, 1e-3);
+	assert_float_equal(result.attempted, 18000, 500);
+	assert_true(result.good > 0.99);
+	/* The event has no end, so it lasts beyond the first day. */
+	assert_float_equal(result.p50_latency_ms, 350, 20);
+	arena_free(arena);
+}
+
 /* The same numbers were obtained on a different processor. */
-static void
-a_seed_gives_the_same_calls_everywhere(void **state)
+TEST(a_seed_gives_the_same_calls_everywhere)
 {
 	struct arena *arena = arena_new();
 	struct sim_scenario s = scenario_of(arena, "duration: 100s, to: 100s, "
@@ -51,7 +79,6 @@ a_seed_gives_the_same_calls_everywhere(void **state)
 	struct totals seen = run_and_count(&s, 1, "none"),
 		      other = run_and_count(&s, 2, "none");
 
-	UNUSED(state);
 	assert_int_equal(seen.made, 52508);
 	assert_int_equal(seen.sent, 88516);
 	assert_int_equal(seen.good, 16329);
@@ -59,8 +86,7 @@ a_seed_gives_the_same_calls_everywhere(void **state)
 	arena_free(arena);
 }
 
-static void
-all_breakers_see_the_same_calls(void **state)
+TEST(all_breakers_see_the_same_calls)
 {
 	struct arena *arena = arena_new();
 	struct sim_scenario s = scenario_of(arena, "duration: 100s, to: 100s, "
@@ -68,7 +94,6 @@ all_breakers_see_the_same_calls(void **state)
 	struct totals none = run_and_count(&s, 7, "none"),
 		      envoy = run_and_count(&s, 7, "envoy");
 
-	UNUSED(state);
 	assert_int_equal(none.denied, 0);
 	assert_int_equal(none.made, none.sent);
 	assert_int_equal(none.made, envoy.made);
@@ -81,15 +106,13 @@ all_breakers_see_the_same_calls(void **state)
 	arena_free(arena);
 }
 
-static void
-clients_retry_rejected_calls(void **state)
+TEST(clients_retry_rejected_calls)
 {
 	struct arena *arena = arena_new();
 	struct sim_scenario s = scenario_of(arena, "duration: 100s, to: 100s, "
 	    "tries: 3, retry_rejected: true, events: [{from: 10s, refuses: true}]");
 	struct totals insist = run_and_count(&s, 1, "gobreaker"), accept;
 
-	UNUSED(state);
 	s.retry_rejected = 0;
 	accept = run_and_count(&s, 1, "gobreaker");
 	assert_int_equal(insist.made, accept.made);
@@ -97,15 +120,60 @@ clients_retry_rejected_calls(void **state)
 	arena_free(arena);
 }
 
-static void
-result_reports_recovery_time(void **state)
+TEST(one_agent_handles_a_hang_like_a_library)
+{
+	const char *text = "duration: 220s, to: 3m, agents: 1, load: 10, "
+	    "events: [{from: 60s, to: 3m, hangs: true}]";
+
+	for (uint64_t seed = 1; seed <= 3; seed++) {
+		struct sim_run_result r = run_default(seed, text);
+
+		assert_in_range(r.sent * 1200, 20, 45);
+		assert_in_range(r.recovery_s, 0, 6);
+		assert_int_equal(r.opened, 1);
+	}
+}
+
+TEST(fleet_sends_one_probe_at_a_time)
+{
+	const char *text = "duration: 220s, to: 3m, agents: 20, load: 40, "
+	    "events: [{from: 60s, to: 3m, refuses: true}]";
+
+	for (uint64_t seed = 1; seed <= 3; seed++) {
+		struct sim_run_result r = run_default(seed, text);
+
+		assert_in_range(r.sent * 4800, 20, 140);
+		assert_in_range(r.recovery_s, 0, 11);
+		assert_int_equal(r.opened, 1);
+	}
+}
+
+TEST(one_faulty_agent_neither_opens_nor_holds_the_circuit)
+{
+	struct sim_run_result r = run_default(1, "duration: 200s, from: 150s, "
+	    "to: 200s, agents: 4, load: 40, events: [{from: 40s, fails: 1, agent: 1}, "
+	    "{from: 100s, to: 130s, refuses: true}]");
+
+	assert_int_equal(r.opened, 1);
+	assert_true(r.good > 0.7 && r.sent < 0.8);
+}
+
+TEST(relapse_recovers_under_a_limit)
+{
+	/* The demand does not rise, so only the relapse shows that load is the cause. */
+	struct sim_run_result r = run_default(1, "duration: 4m, from: 150s, "
+	    "to: 4m, max_goodput: 105, events: [{from: 60s, capacity: 0.3}]");
+
+	assert_in_range(r.good * 100, 25, 105);
+}
+
+TEST(result_reports_recovery_time)
 {
 	struct arena *arena = arena_new();
 	struct sim_scenario s = scenario_of(arena, "duration: 200s, to: 100s, "
 	    "from: 50s, events: [{from: 50s, to: 100s, refuses: true}]");
 	struct sim_run_result r = run_of(&s, (struct sim_run_options){ 0 });
 
-	UNUSED(state);
 	assert_true(r.good == 0 && r.sent == 1 && r.recovery_s == 0);
 	assert_true(r.overloaded_s == 50);
 	r = run_of(&s,
@@ -113,18 +181,6 @@ result_reports_recovery_time(void **state)
 		.breaker = sim_breaker_find("resilience4j") });
 	assert_in_range(r.recovery_s, 1, 6);
 	assert_true(r.opened >= 10);
-	arena_free(arena);
-}
-
-static void
-events_cannot_make_endless_calls(void **state)
-{
-	struct arena *arena = arena_new();
-	struct sim_scenario s = scenario_of(arena, "duration: 2s, to: 2s, "
-	    "from: 0s, load: 100000, events: [{load: 1000}, {load: 1000}]");
-
-	UNUSED(state);
-	assert_in_range(run_and_count(&s, 1, "none").made, 198000, 202000);
 	arena_free(arena);
 }
 
@@ -148,99 +204,7 @@ policy_of(struct arena *arena)
 	return policy;
 }
 
-static void
-circuit_protects_a_failed_service_and_recovers(void **state)
-{
-	struct arena *arena = arena_new();
-	struct pipeline_policy *policy = policy_of(arena);
-	struct sim_scenario s = scenario_of(arena, "duration: 5m, to: 3m, "
-	    "settle_time: 10s, events: [{from: 60s, to: 3m, refuses: true}]");
-	struct sim_run_options options = { .policy = policy,
-		.breaker = sim_breaker_find("regent") };
-	struct sim_run_result r = run_of(&s, options), again;
-
-	UNUSED(state);
-	assert_true(r.settled < 0.03);
-	assert_true(r.opened >= 1);
-	assert_true(r.recovery_s < 90);
-	again = run_of(&s, options);
-	/* Padding bytes are undefined. */
-	assert_memory_equal(&r, &again,
-	    offsetof(struct sim_run_result, opened) + sizeof(r.opened));
-	pipeline_policy_free(policy);
-	arena_free(arena);
-}
-
-/* Runs a scenario under the built-in circuit policy. */
-static struct sim_run_result
-run_default(uint64_t seed, const char *text)
-{
-	struct arena *arena = arena_new();
-	struct sim_scenario s = scenario_of(arena, arena_printf(arena, "circuit: {}, %s", text));
-	struct sim_run_result result = run_of(&s, (struct sim_run_options){ .seed = seed,
-		.policy = pipeline_default_policy(), .breaker = sim_breaker_find("regent") });
-
-	arena_free(arena);
-	return result;
-}
-
-static void
-one_agent_handles_a_hang_like_a_library(void **state)
-{
-	const char *text = "duration: 220s, to: 3m, agents: 1, load: 10, "
-	    "events: [{from: 60s, to: 3m, hangs: true}]";
-
-	UNUSED(state);
-	for (uint64_t seed = 1; seed <= 3; seed++) {
-		struct sim_run_result r = run_default(seed, text);
-
-		assert_in_range(r.sent * 1200, 20, 45);
-		assert_in_range(r.recovery_s, 0, 6);
-		assert_int_equal(r.opened, 1);
-	}
-}
-
-static void
-fleet_sends_one_probe_at_a_time(void **state)
-{
-	const char *text = "duration: 220s, to: 3m, agents: 20, load: 40, "
-	    "events: [{from: 60s, to: 3m, refuses: true}]";
-
-	UNUSED(state);
-	for (uint64_t seed = 1; seed <= 3; seed++) {
-		struct sim_run_result r = run_default(seed, text);
-
-		assert_in_range(r.sent * 4800, 20, 140);
-		assert_in_range(r.recovery_s, 0, 11);
-		assert_int_equal(r.opened, 1);
-	}
-}
-
-static void
-one_faulty_agent_neither_opens_nor_holds_the_circuit(void **state)
-{
-	struct sim_run_result r = run_default(1, "duration: 200s, from: 150s, "
-	    "to: 200s, agents: 4, load: 40, events: [{from: 40s, fails: 1, agent: 1}, "
-	    "{from: 100s, to: 130s, refuses: true}]");
-
-	UNUSED(state);
-	assert_int_equal(r.opened, 1);
-	assert_true(r.good > 0.7 && r.sent < 0.8);
-}
-
-static void
-relapse_recovers_under_a_limit(void **state)
-{
-	/* The demand does not rise, so only the relapse shows that load is the cause. */
-	struct sim_run_result r = run_default(1, "duration: 4m, from: 150s, "
-	    "to: 4m, max_goodput: 105, events: [{from: 60s, capacity: 0.3}]");
-
-	UNUSED(state);
-	assert_in_range(r.good * 100, 25, 105);
-}
-
-static void
-circuit_serves_what_a_degraded_service_can(void **state)
+TEST(circuit_serves_what_a_degraded_service_can)
 {
 	static const struct {
 		const char *scenario;
@@ -261,7 +225,6 @@ circuit_serves_what_a_degraded_service_can(void **state)
 	struct arena *arena = arena_new();
 	struct pipeline_policy *policy = policy_of(arena);
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		struct sim_scenario s = scenario_of(arena, arena_printf(arena, "duration: 380s, "
 		    "to: 6m, agents: 1, instances: 1, anonymous: true, %s", cases[i].scenario));
@@ -275,43 +238,33 @@ circuit_serves_what_a_degraded_service_can(void **state)
 	arena_free(arena);
 }
 
-static void
-run_longer_than_a_day_counts_every_second(void **state)
+TEST(events_cannot_make_endless_calls)
 {
 	struct arena *arena = arena_new();
-	struct sim_scenario s = scenario_of(arena, "duration: 25h, from: 1450m, "
-	    "to: 25h, load: 0.2, instances: 2, "
-	    "events: [{from: 86000s, added_latency: 300ms}]");
-	struct sim_run_result result = run_of(&s, (struct sim_run_options){ 0 });
+	struct sim_scenario s = scenario_of(arena, "duration: 2s, to: 2s, "
+	    "from: 0s, load: 100000, events: [{load: 1000}, {load: 1000}]");
 
-	UNUSED(state);
-	assert_float_equal(result.replica_hours, 50, 1e-3);
-	assert_float_equal(result.attempted, 18000, 500);
-	assert_true(result.good > 0.99);
-	/* The event has no end, so it lasts beyond the first day. */
-	assert_float_equal(result.p50_latency_ms, 350, 20);
+	assert_in_range(run_and_count(&s, 1, "none").made, 198000, 202000);
 	arena_free(arena);
 }
 
-int
-main(void)
+TEST(circuit_protects_a_failed_service_and_recovers)
 {
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(run_longer_than_a_day_counts_every_second),
-		cmocka_unit_test(a_seed_gives_the_same_calls_everywhere),
-		cmocka_unit_test(all_breakers_see_the_same_calls),
-		cmocka_unit_test(clients_retry_rejected_calls),
-		cmocka_unit_test(one_agent_handles_a_hang_like_a_library),
-		cmocka_unit_test(fleet_sends_one_probe_at_a_time),
-		cmocka_unit_test(one_faulty_agent_neither_opens_nor_holds_the_circuit),
-		cmocka_unit_test(relapse_recovers_under_a_limit),
-		cmocka_unit_test(
-		    result_reports_recovery_time),
-		cmocka_unit_test(circuit_serves_what_a_degraded_service_can),
-		cmocka_unit_test(events_cannot_make_endless_calls),
-		cmocka_unit_test(
-		    circuit_protects_a_failed_service_and_recovers),
-	};
+	struct arena *arena = arena_new();
+	struct pipeline_policy *policy = policy_of(arena);
+	struct sim_scenario s = scenario_of(arena, "duration: 5m, to: 3m, "
+	    "settle_time: 10s, events: [{from: 60s, to: 3m, refuses: true}]");
+	struct sim_run_options options = { .policy = policy,
+		.breaker = sim_breaker_find("regent") };
+	struct sim_run_result r = run_of(&s, options), again;
 
-	return cmocka_run_group_tests(tests, NULL, NULL);
+	assert_true(r.settled < 0.03);
+	assert_true(r.opened >= 1);
+	assert_true(r.recovery_s < 90);
+	again = run_of(&s, options);
+	/* Padding bytes are undefined. */
+	assert_memory_equal(&r, &again,
+	    offsetof(struct sim_run_result, opened) + sizeof(r.opened));
+	pipeline_policy_free(policy);
+	arena_free(arena);
 }

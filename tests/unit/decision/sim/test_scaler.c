@@ -2,12 +2,10 @@
  * simulator. */
 #include "fixture.h"
 
-static void
-the_hpa_has_a_tolerance_and_limits_its_steps(void **state)
+TEST(the_hpa_has_a_tolerance_and_limits_its_steps)
 {
 	struct sim_hpa *hpa = sim_hpa_new(10, 100, 300);
 
-	UNUSED(state);
 	assert_int_equal(sim_hpa_decide(hpa, 15, 10, 1090, 100), 10);
 	assert_int_equal(sim_hpa_decide(hpa, 30, 10, 1110, 100), 12);
 	/* At most double per 15 s. */
@@ -18,12 +16,10 @@ the_hpa_has_a_tolerance_and_limits_its_steps(void **state)
 	sim_hpa_free(hpa);
 }
 
-static void
-hpa_scales_in_after_stabilization_window(void **state)
+TEST(hpa_scales_in_after_stabilization_window)
 {
 	struct sim_hpa *hpa = sim_hpa_new(10, 100, 300);
 
-	UNUSED(state);
 	assert_int_equal(sim_hpa_decide(hpa, 15, 10, 1000, 100), 10);
 	for (int64_t now_s = 30; now_s < 315; now_s += SIM_HPA_S)
 		assert_int_equal(sim_hpa_decide(hpa, now_s, 10, 300, 100), 10);
@@ -31,8 +27,7 @@ hpa_scales_in_after_stabilization_window(void **state)
 	sim_hpa_free(hpa);
 }
 
-static void
-scale_out_ends_the_overload(void **state)
+TEST(scale_out_ends_the_overload)
 {
 	struct arena *arena = arena_new();
 	struct sim_scenario s = scenario_of(arena, "duration: 10m, to: 10m, "
@@ -42,23 +37,10 @@ scale_out_ends_the_overload(void **state)
 	struct sim_run_result hpa = run_of(&s,
 	    (struct sim_run_options){ .scaler = sim_scaler_find("hpa") });
 
-	UNUSED(state);
 	assert_true(none.overloaded_s == 540 && none.changes == 0);
 	assert_true(none.good < 0.05);
 	assert_true(hpa.overloaded_s > 20 && hpa.overloaded_s < 120);
 	assert_true(hpa.good > 0.99 && hpa.changes >= 1);
 	assert_true(hpa.replica_hours > none.replica_hours);
 	arena_free(arena);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(the_hpa_has_a_tolerance_and_limits_its_steps),
-		cmocka_unit_test(hpa_scales_in_after_stabilization_window),
-		cmocka_unit_test(scale_out_ends_the_overload),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -10,14 +10,12 @@ reads(struct arena *arena, const char *text, struct sim_scenarios *ret,
 	    diag);
 }
 
-static void
-all_section_provides_defaults(void **state)
+TEST(all_section_provides_defaults)
 {
 	struct arena *arena = arena_new();
 	struct sim_scenarios all;
 	struct diag diag;
 
-	UNUSED(state);
 	assert_int_equal(reads(arena, "all: {load: 20, tries: 3}\n"
 	    "scenarios:\n"
 	    "  b: {about: a flood, load: 30, events: [{from: 5s, load: 2}]}\n"
@@ -35,14 +33,12 @@ all_section_provides_defaults(void **state)
 	arena_free(arena);
 }
 
-static void
-json_and_booleans_are_accepted(void **state)
+TEST(json_and_booleans_are_accepted)
 {
 	struct arena *arena = arena_new();
 	struct sim_scenarios all;
 	struct diag diag;
 
-	UNUSED(state);
 	assert_int_equal(reads(arena, "{\"scenarios\": {\"a\": {\"retry_rejected\": "
 	    "true, \"events\": [{\"hangs\": true}, {\"refuses\": 1}]}}}", &all,
 	    &diag), OK);
@@ -52,8 +48,7 @@ json_and_booleans_are_accepted(void **state)
 	arena_free(arena);
 }
 
-static void
-errors_name_the_key(void **state)
+TEST(errors_name_the_key)
 {
 	static const char *const cases[][2] = {
 		{ "scenarios: {a: {lod: 1}}",
@@ -100,7 +95,6 @@ errors_name_the_key(void **state)
 	struct sim_scenarios all;
 	struct diag diag;
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		assert_int_equal(reads(arena, cases[i][0], &all, &diag),
 		    ERR_INVAL);
@@ -111,8 +105,7 @@ errors_name_the_key(void **state)
 	arena_free(arena);
 }
 
-static void
-errors_give_the_line(void **state)
+TEST(errors_give_the_line)
 {
 	static const struct {
 		const char *text;
@@ -128,7 +121,6 @@ errors_give_the_line(void **state)
 	struct sim_scenarios all;
 	struct diag diag;
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		assert_int_equal(reads(arena, cases[i].text, &all, &diag),
 		    ERR_INVAL);
@@ -137,32 +129,15 @@ errors_give_the_line(void **state)
 	arena_free(arena);
 }
 
-static void
-a_file_has_a_limit(void **state)
+TEST(a_file_has_a_limit)
 {
 	struct arena *arena = arena_new();
 	char *text = arena_alloc(arena, SIM_FILE_MAX + 2);
 	struct sim_scenarios all;
 	struct diag diag;
 
-	UNUSED(state);
 	memset(text, ' ', SIM_FILE_MAX + 1);
 	text[SIM_FILE_MAX + 1] = '\0';
 	assert_int_equal(reads(arena, text, &all, &diag), ERR_LIMIT);
 	arena_free(arena);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(
-		    all_section_provides_defaults),
-		cmocka_unit_test(json_and_booleans_are_accepted),
-		cmocka_unit_test(errors_name_the_key),
-		cmocka_unit_test(errors_give_the_line),
-		cmocka_unit_test(a_file_has_a_limit),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

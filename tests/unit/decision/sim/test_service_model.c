@@ -33,8 +33,7 @@ serve(struct service *service, int64_t from_ms, int64_t to_ms, unsigned each)
 	return ret;
 }
 
-static void
-load_below_capacity_is_served_immediately(void **state)
+TEST(load_below_capacity_is_served_immediately)
 {
 	struct arena *arena = arena_new();
 	/* 100 calls/s against a capacity of 140. */
@@ -42,7 +41,6 @@ load_below_capacity_is_served_immediately(void **state)
 	struct service *service = service_new(&s);
 	struct served served = serve(service, 0, 60000, 1);
 
-	UNUSED(state);
 	assert_int_equal(served.succeeded, 6000);
 	assert_true(served.longest_ms < 500);
 	assert_float_equal(service_take_utilization(service), 100.0 / 140, 0.02);
@@ -57,8 +55,7 @@ load_below_capacity_is_served_immediately(void **state)
 	arena_free(arena);
 }
 
-static void
-overload_queues_and_then_rejects(void **state)
+TEST(overload_queues_and_then_rejects)
 {
 	struct arena *arena = arena_new();
 	/* Twice the capacity. */
@@ -67,7 +64,6 @@ overload_queues_and_then_rejects(void **state)
 	struct service *service = service_new(&s);
 	struct served served = serve(service, 0, 60000, 1);
 
-	UNUSED(state);
 	/* The capacity, plus the final queue. */
 	assert_in_range(served.succeeded, 2950, 3250);
 	assert_in_range(served.longest_ms, 2000, 2400);
@@ -80,14 +76,12 @@ overload_queues_and_then_rejects(void **state)
 	arena_free(arena);
 }
 
-static void
-new_instances_serve_after_their_start(void **state)
+TEST(new_instances_serve_after_their_start)
 {
 	struct arena *arena = arena_new();
 	struct sim_scenario s = scenario_of(arena, "instances: 2, startup: 30s");
 	struct service *service = service_new(&s);
 
-	UNUSED(state);
 	service_advance(service, 0);
 	service_set_desired(service, 5);
 	service_advance(service, 10);
@@ -106,15 +100,13 @@ new_instances_serve_after_their_start(void **state)
 	arena_free(arena);
 }
 
-static void
-an_update_adds_instances_for_as_long_as_it_lasts(void **state)
+TEST(an_update_adds_instances_for_as_long_as_it_lasts)
 {
 	struct arena *arena = arena_new();
 	struct sim_scenario s = scenario_of(arena, "instances: 7, startup: 1s, "
 	    "events: [{from: 10s, to: 20s, surge: 0.25}]");
 	struct service *service = service_new(&s);
 
-	UNUSED(state);
 	service_advance(service, 9990);
 	assert_int_equal(service_replicas(service)->size, 7);
 	service_advance(service, 10000);
@@ -126,8 +118,7 @@ an_update_adds_instances_for_as_long_as_it_lasts(void **state)
 	arena_free(arena);
 }
 
-static void
-events_start_and_end(void **state)
+TEST(events_start_and_end)
 {
 	struct arena *arena = arena_new();
 	struct sim_scenario s = scenario_of(arena, "events: ["
@@ -136,7 +127,6 @@ events_start_and_end(void **state)
 	    "{from: 50s, to: 60s, fails: 1, period: 4s}]");
 	struct service *service = service_new(&s);
 
-	UNUSED(state);
 	assert_int_equal(serve(service, 9000, 10000, 1).refused, 0);
 	assert_int_equal(serve(service, 10000, 20000, 1).succeeded, 0);
 	/* The service restarts with a fifth of its capacity. */
@@ -150,19 +140,4 @@ events_start_and_end(void **state)
 	assert_int_equal(serve(service, 54000, 56000, 1).succeeded, 0);
 	service_free(service);
 	arena_free(arena);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(load_below_capacity_is_served_immediately),
-		cmocka_unit_test(overload_queues_and_then_rejects),
-		cmocka_unit_test(new_instances_serve_after_their_start),
-		cmocka_unit_test(
-		    an_update_adds_instances_for_as_long_as_it_lasts),
-		cmocka_unit_test(events_start_and_end),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

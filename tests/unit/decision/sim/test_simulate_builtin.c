@@ -86,10 +86,8 @@ static const struct {
 	    "true" },
 };
 
-static void
-simulation_uses_the_tested_policies(void **state)
+TEST(simulation_uses_the_tested_policies)
 {
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(answers); i++) {
 		struct arena *arena = arena_new();
 		const char *got = evaluate(arena, POLICY, answers[i].expr, 0);
@@ -120,10 +118,8 @@ static const struct {
 	{ "regent.simulate({}).god > 1", "undefined ref" },
 };
 
-static void
-invalid_scenario_fails_with_its_position(void **state)
+TEST(invalid_scenario_fails_with_its_position)
 {
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(mistakes); i++) {
 		struct arena *arena = arena_new();
 		const char *got = evaluate(arena, POLICY, mistakes[i].expr, 0);
@@ -134,21 +130,18 @@ invalid_scenario_fails_with_its_position(void **state)
 	}
 }
 
-static void
-package_without_deciding_rule_is_rejected(void **state)
+TEST(package_without_deciding_rule_is_rejected)
 {
 	struct arena *arena = arena_new();
 	const char *got = evaluate(arena, "package scaling\ndesired := 3\n",
 	    "regent.simulate({}).good", 0);
 
-	UNUSED(state);
 	if (strstr(got, "data.scaling cannot decide anything: define one of") == NULL)
 		fail_msg("%s", got);
 	arena_free(arena);
 }
 
-static void
-exhausted_fuel_ends_the_simulation(void **state)
+TEST(exhausted_fuel_ends_the_simulation)
 {
 	struct arena *arena = arena_new();
 	const char *got = evaluate(arena,
@@ -157,40 +150,22 @@ exhausted_fuel_ends_the_simulation(void **state)
 	    "some a in n; some b in n; a + b == 0])\n",
 	    "regent.simulate({}).good", 0);
 
-	UNUSED(state);
 	if (strstr(got, "deployment/test: ") == NULL ||
 	    strstr(got, "more than 20000000 steps") == NULL)
 		fail_msg("%s", got);
 	arena_free(arena);
 }
 
-static void
-the_limits_of_a_test_hold(void **state)
+TEST(the_limits_of_a_test_hold)
 {
 	struct arena *arena = arena_new();
 	const char *got = evaluate(arena, POLICY, "regent.simulate({}).good",
 	    200000);
 
-	UNUSED(state);
 	if (strstr(got, "more than 200000 steps") == NULL)
 		fail_msg("%s", got);
 	got = evaluate(arena, BROKEN, "regent.simulate({}).good", 0);
 	if (strstr(got, "cannot be nested") == NULL)
 		fail_msg("%s", got);
 	arena_free(arena);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(simulation_uses_the_tested_policies),
-		cmocka_unit_test(invalid_scenario_fails_with_its_position),
-		cmocka_unit_test(package_without_deciding_rule_is_rejected),
-		cmocka_unit_test(
-		    exhausted_fuel_ends_the_simulation),
-		cmocka_unit_test(the_limits_of_a_test_hold),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -16,14 +16,12 @@ trace_of(struct arena *arena, const char *text)
 	return trace;
 }
 
-static void
-rows_are_relative_to_the_first_minute(void **state)
+TEST(rows_are_relative_to_the_first_minute)
 {
 	struct arena *arena = arena_new();
 	struct sim_trace trace = trace_of(arena,
 	    "minute,load\r\n10, 1\r\n\r\n12.5,3e0\r\n15.5,8");
 
-	UNUSED(state);
 	assert_int_equal(trace.n, 3);
 	assert_true(trace.rows[1].minute == 2.5 && trace.rows[1].load == 3);
 	assert_float_equal(trace.mean, 4, 1e-6);
@@ -31,8 +29,7 @@ rows_are_relative_to_the_first_minute(void **state)
 	arena_free(arena);
 }
 
-static void
-invalid_trace_is_rejected_with_its_line(void **state)
+TEST(invalid_trace_is_rejected_with_its_line)
 {
 	static const struct {
 		const char *text;
@@ -53,7 +50,6 @@ invalid_trace_is_rejected_with_its_line(void **state)
 	};
 	struct arena *arena = arena_new();
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		struct sim_trace trace;
 		struct diag diag = { 0 };
@@ -65,13 +61,11 @@ invalid_trace_is_rejected_with_its_line(void **state)
 	arena_free(arena);
 }
 
-static void
-overload_is_queued_then_dropped_until_replicas_start(void **state)
+TEST(overload_is_queued_then_dropped_until_replicas_start)
 {
 	struct fluid_service service = trace_service_init(&defaults, 1);
 	struct fluid_step step;
 
-	UNUSED(state);
 	fluid_service_resize(&service, 10);
 	step = fluid_service_step(&service, 150, 1);
 	assert_true(step.ready == 2 && step.served == 100 && step.dropped == 0);
@@ -88,8 +82,7 @@ overload_is_queued_then_dropped_until_replicas_start(void **state)
 }
 
 /* The expected figures come from an independent implementation of the model. */
-static void
-baselines_match_the_reference(void **state)
+TEST(baselines_match_the_reference)
 {
 	struct arena *arena = arena_new();
 	struct sim_trace trace = trace_of(arena, "minute,load\n0,10\n100,10\n105,25\n"
@@ -97,7 +90,6 @@ baselines_match_the_reference(void **state)
 	struct sim_trace_result hpa, optimal;
 	struct diag diag = { 0 };
 
-	UNUSED(state);
 	assert_int_equal(sim_trace_run(&trace, SIM_TRACE_HPA, &defaults, &hpa, &diag), OK);
 	assert_int_equal(sim_trace_run(&trace, SIM_TRACE_OPTIMAL, &defaults, &optimal,
 	    &diag), OK);
@@ -108,17 +100,4 @@ baselines_match_the_reference(void **state)
 	assert_float_equal(hpa.violating * 100, 0.2381, 0.01);
 	assert_float_equal(hpa.reversals, 13.7143, 0.5);
 	arena_free(arena);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(rows_are_relative_to_the_first_minute),
-		cmocka_unit_test(invalid_trace_is_rejected_with_its_line),
-		cmocka_unit_test(overload_is_queued_then_dropped_until_replicas_start),
-		cmocka_unit_test(baselines_match_the_reference),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -52,12 +52,10 @@ mark(struct fixture *w, const char *name)
 	return fixture_text(w, fixture_get(w->row, "status"), name);
 }
 
-static void
-daily_pattern_is_not_anomalous(void **state)
+TEST(daily_pattern_is_not_anomalous)
 {
 	struct fixture w;
 
-	UNUSED(state);
 	begin(&w, DAILY);
 	for (int i = 0; i < 9 * 24; i++) {
 		hours(&w, 1);
@@ -68,12 +66,10 @@ daily_pattern_is_not_anomalous(void **state)
 	fixture_fini(&w);
 }
 
-static void
-deviation_is_flagged_when_it_begins(void **state)
+TEST(deviation_is_flagged_when_it_begins)
 {
 	struct fixture w;
 
-	UNUSED(state);
 	begin(&w, DAILY);
 	hours(&w, 7 * 24 + 12);
 	decides_now(&w, "package scaling\ndesired_replicas := 30");
@@ -93,13 +89,11 @@ deviation_is_flagged_when_it_begins(void **state)
 	fixture_fini(&w);
 }
 
-static void
-constant_size_can_be_anomalous(void **state)
+TEST(constant_size_can_be_anomalous)
 {
 	struct fixture w;
 	int n_published = 0;
 
-	UNUSED(state);
 	begin(&w, DAILY);
 	hours(&w, 7 * 24 + 12);
 	decides_now(&w, "package scaling\ndesired_replicas := 12");
@@ -116,12 +110,10 @@ constant_size_can_be_anomalous(void **state)
 	fixture_fini(&w);
 }
 
-static void
-new_or_overridden_target_is_not_flagged(void **state)
+TEST(new_or_overridden_target_is_not_flagged)
 {
 	struct fixture w;
 
-	UNUSED(state);
 	begin(&w, DAILY);
 	hours(&w, 5 * 24 + 12);
 	decides_now(&w, "package scaling\ndesired_replicas := 30");
@@ -139,15 +131,13 @@ new_or_overridden_target_is_not_flagged(void **state)
 	fixture_fini(&w);
 }
 
-static void
-divergent_candidate_is_flagged(void **state)
+TEST(divergent_candidate_is_flagged)
 {
 	struct pipeline_shadow beside = { .evaluated = false };
 	struct arena *first = arena_new();
 	struct diag diag = { 0 };
 	struct fixture w;
 
-	UNUSED(state);
 	begin(&w, "package scaling\ndesired_replicas := 20");
 	beside.active = w.tick.active;
 	if (fixture_policy_try(&w, "package scaling\ndesired_replicas := 4",
@@ -172,13 +162,11 @@ divergent_candidate_is_flagged(void **state)
 	fixture_fini(&w);
 }
 
-static void
-baseline_is_written_hourly(void **state)
+TEST(baseline_is_written_hourly)
 {
 	struct fixture w;
 	int written = 0;
 
-	UNUSED(state);
 	begin(&w, "package scaling\ndesired_replicas := 4");
 	hours(&w, 1);
 	w.tick.period_ns = 60 * NS_PER_S;
@@ -194,21 +182,4 @@ baseline_is_written_hourly(void **state)
 	hours(&w, 2);
 	assert_false(value_defined(fixture_get(w.result.row, "baseline")));
 	fixture_fini(&w);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(daily_pattern_is_not_anomalous),
-		cmocka_unit_test(deviation_is_flagged_when_it_begins),
-		cmocka_unit_test(constant_size_can_be_anomalous),
-		cmocka_unit_test(
-		    new_or_overridden_target_is_not_flagged),
-		cmocka_unit_test(
-		    divergent_candidate_is_flagged),
-		cmocka_unit_test(baseline_is_written_hourly),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -56,31 +56,25 @@ tick(struct member *members, size_t n)
 		assert_int_equal((members)[1].held, b); \
 	} while (0)
 
-static void
-simultaneous_growth_is_shared_fairly(void **state)
+TEST(simultaneous_growth_is_shared_fairly)
 {
 	struct member m[] = { { 1, 1, 20, 1, 12 }, { 1, 1, 20, 2, 12 } };
 
-	UNUSED(state);
 	EXPECT_TICK(m, 6, 3);
 }
 
-static void
-equal_priority_does_not_preempt(void **state)
+TEST(equal_priority_does_not_preempt)
 {
 	struct member m[] = { { 1, 1, 9, 1, 10 }, { 1, 8, 8, 1, 10 } };
 
-	UNUSED(state);
 	EXPECT_TICK(m, 2, 8);
 	EXPECT_TICK(m, 2, 8);
 }
 
-static void
-higher_priority_grows_after_the_lower_has_shrunk(void **state)
+TEST(higher_priority_grows_after_the_lower_has_shrunk)
 {
 	struct member m[] = { { 3, 8, 8, 1, 10 }, { 1, 2, 9, 1, 10, 1 } };
 
-	UNUSED(state);
 	EXPECT_TICK(m, 3, 2);
 	EXPECT_TICK(m, 3, 7);
 	m[1].wanted = 4;
@@ -88,12 +82,10 @@ higher_priority_grows_after_the_lower_has_shrunk(void **state)
 	EXPECT_TICK(m, 6, 4);
 }
 
-static void
-lowest_maximum_applies_within_a_namespace(void **state)
+TEST(lowest_maximum_applies_within_a_namespace)
 {
 	struct member m[] = { { 1, 1, 9, 1, 50 }, { 1, 1, 1, 1, 6 } };
 
-	UNUSED(state);
 	EXPECT_TICK(m, 5, 1);
 	m[1].namespace = "other";
 	EXPECT_TICK(m, 9, 1);
@@ -131,10 +123,8 @@ check_tick(const struct member *before, const struct member *after, size_t n)
 	}
 }
 
-static void
-random_groups_keep_the_invariants_and_settle(void **state)
+TEST(random_groups_keep_the_invariants_and_settle)
 {
-	UNUSED(state);
 	for (uint64_t seed = 0; seed < 1000; seed++) {
 		struct member m[MEMBERS_MAX], before[MEMBERS_MAX];
 		uint32_t max = 0;
@@ -185,12 +175,10 @@ begin(struct fixture *w, const char *spec, const char *more)
 	w->observed = (struct pipeline_observed){ true, 7, w->tick.tick_ns };
 }
 
-static void
-allowance_limits_the_target_and_is_replayed(void **state)
+TEST(allowance_limits_the_target_and_is_replayed)
 {
 	struct fixture w;
 
-	UNUSED(state);
 	begin(&w, "\"min\": 2", "");
 	w.tick.allowance = (struct row_allowance){ .known = true,
 		.replicas = 4, .max = 20, .others = 12 };
@@ -202,8 +190,7 @@ allowance_limits_the_target_and_is_replayed(void **state)
 	fixture_fini(&w);
 }
 
-static void
-claim_protects_what_a_group_may_not_take(void **state)
+TEST(claim_protects_what_a_group_may_not_take)
 {
 	static const struct {
 		const char *spec, *more;
@@ -215,7 +202,6 @@ claim_protects_what_a_group_may_not_take(void **state)
 		{ "\"min\": 2", ", \"override\": {\"kind\": \"set\", \"replicas\": 6}", 6 },
 	};
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		struct fixture w;
 
@@ -227,12 +213,10 @@ claim_protects_what_a_group_may_not_take(void **state)
 	}
 }
 
-static void
-surge_replicas_count_against_the_group(void **state)
+TEST(surge_replicas_count_against_the_group)
 {
 	struct fixture w;
 
-	UNUSED(state);
 	begin(&w, "\"min\": 2", "");
 	w.observed.requested_known = true;
 	w.observed.requested = 6;
@@ -241,13 +225,11 @@ surge_replicas_count_against_the_group(void **state)
 	fixture_fini(&w);
 }
 
-static void
-skipped_target_keeps_its_capacity(void **state)
+TEST(skipped_target_keeps_its_capacity)
 {
 	struct group_budgets budgets = { 0 };
 	struct fixture w;
 
-	UNUSED(state);
 	begin(&w, "\"min\": 2", "");
 	group_budgets_add(&budgets, w.arena, w.row, NULL, 0);
 	add(&budgets, w.arena, &(struct member){ 1, 1, 30, 1, 20, 1 }, 1);
@@ -255,22 +237,4 @@ skipped_target_keeps_its_capacity(void **state)
 	assert_int_equal(budgets.members.items[0].allowance.replicas, 8);
 	assert_false(budgets.members.items[1].allowance.known);
 	fixture_fini(&w);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(simultaneous_growth_is_shared_fairly),
-		cmocka_unit_test(equal_priority_does_not_preempt),
-		cmocka_unit_test(higher_priority_grows_after_the_lower_has_shrunk),
-		cmocka_unit_test(lowest_maximum_applies_within_a_namespace),
-		cmocka_unit_test(random_groups_keep_the_invariants_and_settle),
-		cmocka_unit_test(allowance_limits_the_target_and_is_replayed),
-		cmocka_unit_test(claim_protects_what_a_group_may_not_take),
-		cmocka_unit_test(surge_replicas_count_against_the_group),
-		cmocka_unit_test(skipped_target_keeps_its_capacity),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

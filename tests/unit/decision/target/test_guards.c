@@ -45,12 +45,10 @@ line_of(struct fixture *w, const char *guard)
 	return "";
 }
 
-static void
-short_window_blocks_scale_in(void **state)
+TEST(short_window_blocks_scale_in)
 {
 	struct fixture w;
 
-	UNUSED(state);
 	fixture_init(&w, SCALING "desired_replicas := 9 if "
 	    "input.metrics.error_rate > 0.5\n"
 	    "desired_replicas := 2 if input.metrics.error_rate <= 0.5",
@@ -63,12 +61,10 @@ short_window_blocks_scale_in(void **state)
 	fixture_fini(&w);
 }
 
-static void
-short_window_without_calls_allows_scale_in(void **state)
+TEST(short_window_without_calls_allows_scale_in)
 {
 	struct fixture w;
 
-	UNUSED(state);
 	fixture_init(&w, SCALING "desired_replicas := 2 if "
 	    "input.metrics.error_rate <= 0.5", NOW(""), ROW("6", ""));
 	report(&w, 60, 10, 0, 0);
@@ -80,12 +76,10 @@ short_window_without_calls_allows_scale_in(void **state)
 
 /* The 99th percentile of forty calls is the slowest one. One slow call is not
  * load, but ten are. */
-static void
-one_slow_call_does_not_scale_out(void **state)
+TEST(one_slow_call_does_not_scale_out)
 {
 	static const struct hist_pair quick = { 400, 1 }, slow = { 700, 1 };
 
-	UNUSED(state);
 	for (int n = 1; n <= 10; n += 9) {
 		struct fixture w;
 
@@ -104,12 +98,10 @@ one_slow_call_does_not_scale_out(void **state)
 }
 
 /* Traffic may fall gradually over a minute. */
-static void
-gradual_fall_within_a_minute_is_a_drop(void **state)
+TEST(gradual_fall_within_a_minute_is_a_drop)
 {
 	struct fixture w;
 
-	UNUSED(state);
 	fixture_init(&w, SCALING "desired_replicas := 2 if "
 	    "input.metrics.request_rate < 1000", "{\"regent\": {\"targets\": "
 	    "{\"*\": {\"scale_down\": {\"stabilization\": 0}, "
@@ -125,8 +117,7 @@ gradual_fall_within_a_minute_is_a_drop(void **state)
 
 /* A Prometheus result covers a minute in both windows, so one rise would cause
  * a step at every tick. Agent metrics are more recent. */
-static void
-stale_query_result_does_not_scale_out(void **state)
+TEST(stale_query_result_does_not_scale_out)
 {
 	static const char *const policies[] = {
 		SCALING "desired_replicas := input.current_replicas + 1 if "
@@ -135,7 +126,6 @@ stale_query_result_does_not_scale_out(void **state)
 		    "input.metrics.error_rate > 0.5",
 	};
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(policies); i++) {
 		uint32_t n = 4;
 		struct fixture w;
@@ -156,12 +146,10 @@ stale_query_result_does_not_scale_out(void **state)
 }
 
 /* The restarted controller's windows are shorter than the minute of the drop. */
-static void
-restarted_controller_detects_a_drop(void **state)
+TEST(restarted_controller_detects_a_drop)
 {
 	struct fixture w;
 
-	UNUSED(state);
 	fixture_init(&w, SCALING "desired_replicas := 2 if "
 	    "input.metrics.request_rate < 1000", "{\"regent\": {\"targets\": "
 	    "{\"*\": {\"window\": \"10s\", \"scale_down\": {\"stabilization\": 0}, "
@@ -180,15 +168,13 @@ restarted_controller_detects_a_drop(void **state)
 
 /* If Prometheus supplies the request rate, the agents' rate is ignored, as it
  * is in the policy's input. */
-static void
-drop_is_detected_in_queried_rate(void **state)
+TEST(drop_is_detected_in_queried_rate)
 {
 	static const struct {
 		const char *before;
 		uint32_t desired;
 	} cases[] = { { "900", 6 }, { "120", 2 }, { "null", 6 } };
 
-	UNUSED(state);
 	for (int agents = 0; agents < 2; agents++)
 		for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 			struct fixture w;
@@ -210,12 +196,10 @@ drop_is_detected_in_queried_rate(void **state)
 		}
 }
 
-static void
-scale_in_is_projected_through_the_policy(void **state)
+TEST(scale_in_is_projected_through_the_policy)
 {
 	struct fixture w;
 
-	UNUSED(state);
 	/* This policy halves below 40% and doubles above 60%. */
 	fixture_init(&w, SCALING "desired_replicas := "
 	    "floor(input.current_replicas / 2) if input.metrics.cpu_avg < 0.4\n"
@@ -230,13 +214,11 @@ scale_in_is_projected_through_the_policy(void **state)
 	fixture_fini(&w);
 }
 
-static void
-expected_proposals_that_are_missing_hold_scale_in(void **state)
+TEST(expected_proposals_that_are_missing_hold_scale_in)
 {
 	static const char data[] = NOW(", \"required_proposals\": [\"cpu\", \"queue\"]");
 	struct fixture w;
 
-	UNUSED(state);
 	fixture_init(&w, SCALING "proposals[\"cpu\"] := "
 	    "ceil(input.metrics.cpu_avg * 10)\nproposals[\"queue\"] := 2 if "
 	    "input.metrics.queue", data, ROW("6", ""));
@@ -253,15 +235,13 @@ expected_proposals_that_are_missing_hold_scale_in(void **state)
 	fixture_fini(&w);
 }
 
-static void
-count_is_kept_between_the_thresholds_of_a_policy(void **state)
+TEST(count_is_kept_between_the_thresholds_of_a_policy)
 {
 	static const struct {
 		double cpu;
 		uint32_t desired;
 	} cases[] = { { 0.25, 5 }, { 0.35, 6 }, { 0.65, 7 } };
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		struct fixture w;
 
@@ -317,10 +297,8 @@ static const struct {
 	    "\"state\": \"open\", \"opens\": 1, \"since\": 0", false },
 };
 
-static void
-both_ends_of_an_open_circuit_are_frozen(void **state)
+TEST(both_ends_of_an_open_circuit_are_frozen)
 {
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(around); i++) {
 		struct fixture w;
 		struct buf row = { 0 };
@@ -342,12 +320,10 @@ both_ends_of_an_open_circuit_are_frozen(void **state)
 	}
 }
 
-static void
-a_target_is_found_by_its_name_too(void **state)
+TEST(a_target_is_found_by_its_name_too)
 {
 	struct fixture w;
 
-	UNUSED(state);
 	fixture_init(&w, SCALING "desired_replicas := 2", NOW(""), ROW("6", ""));
 	pipeline_tick_circuits(&w.tick, w.arena, fixture_json(&w, "[{\"key\":"
 	    " \"eu/shop/circuit/web\", \"state\": \"open\", \"opens\": 1},"
@@ -359,12 +335,10 @@ a_target_is_found_by_its_name_too(void **state)
 	fixture_fini(&w);
 }
 
-static void
-open_circuit_of_a_dependency_allows_scale_out(void **state)
+TEST(open_circuit_of_a_dependency_allows_scale_out)
 {
 	struct fixture w;
 
-	UNUSED(state);
 	fixture_init(&w, SCALING "desired_replicas := 9", NOW(""),
 	    ROW("6", ", \"depends_on\": [\"" CIRCUIT "\"]"));
 	circuit_set(&w, "\"state\": \"open\", \"opens\": 1, \"since\": 0");
@@ -375,13 +349,11 @@ open_circuit_of_a_dependency_allows_scale_out(void **state)
 
 /* Observe mode and state formats */
 
-static void
-an_observed_scaler_is_compared_and_written_once(void **state)
+TEST(an_observed_scaler_is_compared_and_written_once)
 {
 	struct fixture w;
 	unsigned rows = 0;
 
-	UNUSED(state);
 	fixture_init(&w, SCALING "desired_replicas := 4", NOW(""),
 	    ROW("4", ", \"mode\": \"observe\""));
 	for (int i = 0; i < 10; i++) {
@@ -395,46 +367,6 @@ an_observed_scaler_is_compared_and_written_once(void **state)
 	/* Rows are written for the first decision, the agreement, and its end. */
 	assert_in_range(rows, 2, 3);
 	assert_true(w.result.agreement > 0.4 && w.result.agreement < 0.6);
-	fixture_fini(&w);
-}
-
-static void
-unknown_state_format_is_not_overwritten(void **state)
-{
-	struct fixture w;
-
-	UNUSED(state);
-	fixture_init(&w, SCALING "desired_replicas := 9", NOW(""),
-	    "{\"key\": \"" KEY "\", \"desired\": 6, \"spec\": {},"
-	    " \"memory\": {\"format\": 77}}");
-	report(&w, 60, 0, 0, 0);
-	decide(&w, 6);
-	assert_false(value_defined(w.result.row));
-	assert_int_equal(w.result.failure, PIPELINE_BAD_MEMORY);
-	assert_non_null(strstr(w.result.text, "77"));
-	fixture_fini(&w);
-}
-
-static void
-limiting_reason_is_recorded_once_per_change(void **state)
-{
-	static const double cpu[] = { 0.1, 0.1, 0.1, 0.9, 0.9, 0.1 };
-	struct fixture w;
-	unsigned n_published = 0;
-
-	UNUSED(state);
-	fixture_init(&w, SCALING "desired_replicas := 2 if "
-	    "input.metrics.cpu_avg < 0.5\ndesired_replicas := \"x\" if "
-	    "input.metrics.cpu_avg >= 0.5", "{\"regent\": {\"targets\": "
-	    "{\"*\": {\"window\": \"10s\"}}}}", ROW("6", ""));
-	for (size_t i = 0; i < ARRAY_LEN(cpu); i++) {
-		report(&w, 10, 0, 0, cpu[i]);
-		assert_int_equal(decide(&w, 6), 6);
-		if (value_defined(w.result.row) && !w.result.memory_only)
-			n_published++;
-	}
-	/* Stabilization, then a failure, then stabilization. */
-	assert_int_equal(n_published, 3);
 	fixture_fini(&w);
 }
 
@@ -473,12 +405,10 @@ trial_init(struct fixture *w, const char *policy, const char *data)
 
 static const struct traffic failing = { 100, 40, 0.2 };
 
-static void
-scale_out_that_does_not_help_stops(void **state)
+TEST(scale_out_that_does_not_help_stops)
 {
 	struct fixture w;
 
-	UNUSED(state);
 	trial_init(&w, SCALING "desired_replicas := " ON_ERRORS HOLD, "{}");
 	assert_int_equal(trial_run(&w, 5, failing), 8);
 	assert_string_equal(line_of(&w, "no_help"), "no_help 8 (growing from 4 "
@@ -493,8 +423,7 @@ scale_out_that_does_not_help_stops(void **state)
 	fixture_fini(&w);
 }
 
-static void
-stopped_scale_out_resumes_when_the_situation_changes(void **state)
+TEST(stopped_scale_out_resumes_when_the_situation_changes)
 {
 	static const struct traffic changes[] = {
 		{ 100, 40, 0.9 }, /* The replicas are busy. */
@@ -502,7 +431,6 @@ stopped_scale_out_resumes_when_the_situation_changes(void **state)
 		{ 100, 24, 0.2 }, /* The signal improves late. */
 	};
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(changes); i++) {
 		struct fixture w;
 
@@ -514,12 +442,10 @@ stopped_scale_out_resumes_when_the_situation_changes(void **state)
 	}
 }
 
-static void
-next_incident_gets_a_new_trial(void **state)
+TEST(next_incident_gets_a_new_trial)
 {
 	struct fixture w;
 
-	UNUSED(state);
 	trial_init(&w, SCALING "desired_replicas := " ON_ERRORS HOLD, "{}");
 	assert_int_equal(trial_run(&w, 8, failing), 8);
 	assert_int_equal(trial_run(&w, 30, (struct traffic){ 100, 0, 0.2 }), 8);
@@ -529,8 +455,7 @@ next_incident_gets_a_new_trial(void **state)
 }
 
 /* The other part of each policy asks for 12 once CPU rises to 40%. */
-static void
-growth_for_load_is_not_stopped(void **state)
+TEST(growth_for_load_is_not_stopped)
 {
 	static const char *const policies[] = {
 		SCALING "proposals.errors := " ON_ERRORS "\n"
@@ -541,7 +466,6 @@ growth_for_load_is_not_stopped(void **state)
 		"  input.metrics.cpu_avg > 0.35; input.current_replicas < 12 }",
 	};
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(policies); i++) {
 		struct fixture w;
 
@@ -554,51 +478,49 @@ growth_for_load_is_not_stopped(void **state)
 	}
 }
 
-static void
-without_cpu_a_stopped_scale_out_is_retried(void **state)
+TEST(without_cpu_a_stopped_scale_out_is_retried)
 {
 	const struct traffic unknown = { 100, 40, -1 };
 	struct fixture w;
 
-	UNUSED(state);
 	trial_init(&w, SCALING "desired_replicas := " ON_ERRORS HOLD, "{}");
 	assert_int_equal(trial_run(&w, 60, unknown), 8);
 	assert_int_equal(trial_run(&w, 30, unknown), 9);
 	fixture_fini(&w);
 }
 
-int
-main(void)
+TEST(unknown_state_format_is_not_overwritten)
 {
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(short_window_blocks_scale_in),
-		cmocka_unit_test(short_window_without_calls_allows_scale_in),
-		cmocka_unit_test(one_slow_call_does_not_scale_out),
-		cmocka_unit_test(gradual_fall_within_a_minute_is_a_drop),
-		cmocka_unit_test(
-		    stale_query_result_does_not_scale_out),
-		cmocka_unit_test(restarted_controller_detects_a_drop),
-		cmocka_unit_test(drop_is_detected_in_queried_rate),
-		cmocka_unit_test(scale_in_is_projected_through_the_policy),
-		cmocka_unit_test(
-		    expected_proposals_that_are_missing_hold_scale_in),
-		cmocka_unit_test(count_is_kept_between_the_thresholds_of_a_policy),
-		cmocka_unit_test(both_ends_of_an_open_circuit_are_frozen),
-		cmocka_unit_test(a_target_is_found_by_its_name_too),
-		cmocka_unit_test(
-		    open_circuit_of_a_dependency_allows_scale_out),
-		cmocka_unit_test(
-		    an_observed_scaler_is_compared_and_written_once),
-		cmocka_unit_test(scale_out_that_does_not_help_stops),
-		cmocka_unit_test(
-		    stopped_scale_out_resumes_when_the_situation_changes),
-		cmocka_unit_test(next_incident_gets_a_new_trial),
-		cmocka_unit_test(growth_for_load_is_not_stopped),
-		cmocka_unit_test(without_cpu_a_stopped_scale_out_is_retried),
-		cmocka_unit_test(unknown_state_format_is_not_overwritten),
-		cmocka_unit_test(
-		    limiting_reason_is_recorded_once_per_change),
-	};
+	struct fixture w;
 
-	return cmocka_run_group_tests(tests, NULL, NULL);
+	fixture_init(&w, SCALING "desired_replicas := 9", NOW(""),
+	    "{\"key\": \"" KEY "\", \"desired\": 6, \"spec\": {},"
+	    " \"memory\": {\"format\": 77}}");
+	report(&w, 60, 0, 0, 0);
+	decide(&w, 6);
+	assert_false(value_defined(w.result.row));
+	assert_int_equal(w.result.failure, PIPELINE_BAD_MEMORY);
+	assert_non_null(strstr(w.result.text, "77"));
+	fixture_fini(&w);
+}
+
+TEST(limiting_reason_is_recorded_once_per_change)
+{
+	static const double cpu[] = { 0.1, 0.1, 0.1, 0.9, 0.9, 0.1 };
+	struct fixture w;
+	unsigned n_published = 0;
+
+	fixture_init(&w, SCALING "desired_replicas := 2 if "
+	    "input.metrics.cpu_avg < 0.5\ndesired_replicas := \"x\" if "
+	    "input.metrics.cpu_avg >= 0.5", "{\"regent\": {\"targets\": "
+	    "{\"*\": {\"window\": \"10s\"}}}}", ROW("6", ""));
+	for (size_t i = 0; i < ARRAY_LEN(cpu); i++) {
+		report(&w, 10, 0, 0, cpu[i]);
+		assert_int_equal(decide(&w, 6), 6);
+		if (value_defined(w.result.row) && !w.result.memory_only)
+			n_published++;
+	}
+	/* Stabilization, then a failure, then stabilization. */
+	assert_int_equal(n_published, 3);
+	fixture_fini(&w);
 }

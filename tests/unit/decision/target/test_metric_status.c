@@ -84,12 +84,10 @@ assert_status(struct fixture *w, const char *name, const char *expected)
 
 /* Age and source */
 
-static void
-input_has_age_and_source(void **state)
+TEST(input_has_age_and_source)
 {
 	struct fixture w;
 
-	UNUSED(state);
 	fixture_init(&w, SHRINK, NOW(""),
 	    ROW("6", WITH_METRICS(SUMMED("depth") ", " QUERIED("lag", "sum(lag offset 2m)"))));
 	watch(&w);
@@ -108,12 +106,10 @@ input_has_age_and_source(void **state)
 	fixture_fini(&w);
 }
 
-static void
-steady_state_writes_no_rows(void **state)
+TEST(steady_state_writes_no_rows)
 {
 	struct fixture w;
 
-	UNUSED(state);
 	fixture_init(&w, SCALING "desired_replicas := 6", NOW(""), ROW("6", ""));
 	for (int outage = 0; outage < 2; outage++) {
 		unsigned what = outage ? CALLS | LATENCY : ALL;
@@ -130,8 +126,7 @@ steady_state_writes_no_rows(void **state)
 
 /* Missing and stale metrics */
 
-static void
-metric_that_stops_blocks_scale_in_until_it_returns(void **state)
+TEST(metric_that_stops_blocks_scale_in_until_it_returns)
 {
 	static const struct {
 		unsigned lost;
@@ -145,7 +140,6 @@ metric_that_stops_blocks_scale_in_until_it_returns(void **state)
 		{ LATENCY, 8, "p99_latency_ms from otlp is missing" },
 	};
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		struct fixture w;
 		uint32_t n;
@@ -163,14 +157,12 @@ metric_that_stops_blocks_scale_in_until_it_returns(void **state)
 }
 
 /* Blocks do not record that nothing counts a target's calls, so they read as no calls. */
-static void
-restart_does_not_make_calls_expected(void **state)
+TEST(restart_does_not_make_calls_expected)
 {
 	const struct metric_gauge gauge = { STR("depth"), 5 };
 	struct buf block = { 0 };
 	struct fixture w;
 
-	UNUSED(state);
 	fixture_init(&w, SHRINK, NOW(""), ROW("50", WITH_METRICS(SUMMED("depth"))));
 	watch(&w);
 	for (int tick = 0; tick < 4; tick++) {
@@ -199,12 +191,10 @@ restart_does_not_make_calls_expected(void **state)
 	fixture_fini(&w);
 }
 
-static void
-missing_metric_does_not_block_scale_out(void **state)
+TEST(missing_metric_does_not_block_scale_out)
 {
 	struct fixture w;
 
-	UNUSED(state);
 	fixture_init(&w, SCALING "desired_replicas := 8", NOW(""),
 	    ROW("6", WITH_METRICS(SUMMED("depth"))));
 	assert_int_equal(run(&w, 6, 1, CALLS), 8);
@@ -212,12 +202,10 @@ missing_metric_does_not_block_scale_out(void **state)
 	fixture_fini(&w);
 }
 
-static void
-slow_sampling_is_not_stale(void **state)
+TEST(slow_sampling_is_not_stale)
 {
 	struct fixture w;
 
-	UNUSED(state);
 	fixture_init(&w, SHRINK, NOW(""), ROW("50", ""));
 	for (uint32_t t = 0; t < 20; t++) {
 		for (int s = 10; s > 0; s--)
@@ -228,12 +216,10 @@ slow_sampling_is_not_stale(void **state)
 }
 
 /* Each unreported second lowers the rate, long before the agent counts as missing. */
-static void
-counts_that_stop_are_stale_within_seconds(void **state)
+TEST(counts_that_stop_are_stale_within_seconds)
 {
 	struct fixture w;
 
-	UNUSED(state);
 	fixture_init(&w, SHRINK, NOW(""), ROW("6", ""));
 	for (int s = 50; s > 4; s--)
 		report(&w, s, CALLS);
@@ -242,12 +228,10 @@ counts_that_stop_are_stale_within_seconds(void **state)
 	fixture_fini(&w);
 }
 
-static void
-idle_target_needs_no_latency(void **state)
+TEST(idle_target_needs_no_latency)
 {
 	struct fixture w;
 
-	UNUSED(state);
 	fixture_init(&w, SHRINK, NOW(""), ROW("50", ", \"metrics\": "
 	    "[{\"name\": \"p99_latency_ms\", \"value\": 100}]"));
 	assert_int_equal(run(&w, run(&w, 50, 3, ALL), 10, CPU), 37);
@@ -265,13 +249,11 @@ idle_target_needs_no_latency(void **state)
 	}
 }
 
-static void
-removed_metric_expires_unless_the_spec_names_it(void **state)
+TEST(removed_metric_expires_unless_the_spec_names_it)
 {
 	static const char *const rows[] = { ROW("50", ""), ROW("50",
 	    ", \"metrics\": [{\"resource\": \"cpu\", \"utilization\": 70}]") };
 
-	UNUSED(state);
 	for (size_t named = 0; named < 2; named++) {
 		struct fixture w;
 		uint32_t n;
@@ -288,12 +270,10 @@ removed_metric_expires_unless_the_spec_names_it(void **state)
 	}
 }
 
-static void
-target_at_zero_expects_no_utilization(void **state)
+TEST(target_at_zero_expects_no_utilization)
 {
 	struct fixture w;
 
-	UNUSED(state);
 	fixture_init(&w, SCALING "desired_replicas := 0", NOW(""), ROW("0",
 	    ", \"metrics\": [{\"resource\": \"cpu\", \"utilization\": 70}]"));
 	decide(&w, 0);
@@ -372,12 +352,10 @@ assert_no_overshoot(struct loop l)
 	assert_int_equal(l.last, l.to);
 }
 
-static void
-late_query_result_causes_no_overshoot(void **state)
+TEST(late_query_result_causes_no_overshoot)
 {
 	static const char *const names[] = { "cpu_avg", "busy" };
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(names); i++)
 		for (int delay_s = 0; delay_s <= 300; delay_s += 150) {
 			assert_no_overshoot((struct loop){ .name = names[i], "avg(x)",
@@ -389,13 +367,11 @@ late_query_result_causes_no_overshoot(void **state)
 		}
 }
 
-static void
-delay_is_taken_from_offset_or_setting(void **state)
+TEST(delay_is_taken_from_offset_or_setting)
 {
 	struct loop undeclared = { "cpu_avg", "avg(x)", NOW(", \"metric_delay\": 0"),
 		180, 2, 6, 9 };
 
-	UNUSED(state);
 	assert_no_overshoot((struct loop){ "cpu_avg", "avg(rate(x[1m] offset 8m))",
 	    NOW(""), 480, 2, 6, 9 });
 	assert_no_overshoot((struct loop){ "cpu_avg", NULL,
@@ -404,15 +380,27 @@ delay_is_taken_from_offset_or_setting(void **state)
 	assert_true(undeclared.high >= 24);
 }
 
+/* Without `metrics`, the forecaster multiplies the utilization by the size. */
+TEST(default_policy_does_not_overshoot_on_late_cpu)
+{
+	static const char *const specs[] = { "", "{\"resource\": \"cpu\", \"utilization\": 50}, " };
+
+	for (size_t i = 0; i < ARRAY_LEN(specs); i++) {
+		struct loop l = { .name = "cpu_avg", "avg(x)", "{}", 180, 2, 6, 9, specs[i] };
+
+		loop_run(&l);
+		assert_in_range(l.high, 5, 8);
+		assert_in_range(l.last, 4, 7);
+	}
+}
+
 /* A p99 over four minutes stays high for that long, although the replicas helped. */
-static void
-trial_outlasts_the_range_of_a_histogram(void **state)
+TEST(trial_outlasts_the_range_of_a_histogram)
 {
 	struct arena *arena = arena_new();
 	struct fixture w;
 	uint32_t size = 10, before = 0;
 
-	UNUSED(state);
 	fixture_init(&w, NULL, NULL, ROW("10", ", \"histogram\": \"x[4m]\", "
 	    "\"slo\": {\"p99_latency\": \"1s\"}"));
 	w.tick.active.policy = pipeline_default_policy();
@@ -432,48 +420,16 @@ trial_outlasts_the_range_of_a_histogram(void **state)
 	arena_free(arena);
 }
 
-/* Without `metrics`, the forecaster multiplies the utilization by the size. */
-static void
-default_policy_does_not_overshoot_on_late_cpu(void **state)
-{
-	static const char *const specs[] = { "", "{\"resource\": \"cpu\", \"utilization\": 50}, " };
-
-	UNUSED(state);
-	for (size_t i = 0; i < ARRAY_LEN(specs); i++) {
-		struct loop l = { .name = "cpu_avg", "avg(x)", "{}", 180, 2, 6, 9, specs[i] };
-
-		loop_run(&l);
-		assert_in_range(l.high, 5, 8);
-		assert_in_range(l.last, 4, 7);
-	}
-}
-
 /* A saturated metric looks like a late one, but a rate cannot be late. */
-static void
-rate_query_is_not_delayed(void **state)
+TEST(rate_query_is_not_delayed)
 {
 	struct loop l = { "cpu_avg", "avg(rate(x[1m]))", NOW(""), 0, 2, 16, 1 };
 	struct loop prompt = l;
 
-	UNUSED(state);
 	prompt.settings = NOW(", \"metric_delay\": 0");
 	loop_run(&l);
 	loop_run(&prompt);
 	assert_in_range(l.reached_s, 0, prompt.reached_s + 60);
-}
-
-static void
-unrelated_query_does_not_delay_agent_metrics(void **state)
-{
-	struct fixture w;
-
-	UNUSED(state);
-	fixture_init(&w, SCALING "desired_replicas := input.current_replicas * "
-	    "input.metrics.cpu_avg * 8", NOW(""),
-	    ROW("2", WITH_METRICS(QUERIED("jobs", "sum(jobs)"))));
-	w.tick.queried = fixture_json(&w, "{\"" KEY "\": {\"jobs\": 1}}");
-	assert_int_equal(run(&w, 2, 4, CPU), 32);
-	fixture_fini(&w);
 }
 
 /* Samples from Kubernetes */
@@ -503,12 +459,10 @@ decide_sampled(struct fixture *w, uint32_t size, uint32_t ready, const char *sam
 	return w->result.desired;
 }
 
-static void
-samples_scale_out_at_every_tick_without_overshoot(void **state)
+TEST(samples_scale_out_at_every_tick_without_overshoot)
 {
 	struct fixture w;
 
-	UNUSED(state);
 	fixture_init(&w, NULL, NULL, ROW("4", TRACKS(CPU_50, "")));
 	assert_int_equal(decide_sampled(&w, 4, 4, USAGE(4000, 4, "")), 8);
 	assert_int_equal(decide_sampled(&w, 8, 4, USAGE(8000, 4, "")), 16);
@@ -520,12 +474,10 @@ samples_scale_out_at_every_tick_without_overshoot(void **state)
 	fixture_fini(&w);
 }
 
-static void
-own_policy_gets_the_measured_load_per_ready_replica(void **state)
+TEST(own_policy_gets_the_measured_load_per_ready_replica)
 {
 	struct fixture w;
 
-	UNUSED(state);
 	fixture_init(&w, SCALING "ratio := input.metrics.cpu_avg / 0.5", NOW(""), ROW("16", ""));
 	decide_sampled(&w, 16, 16, USAGE(8000, 4, ""));
 	assert_int_equal(w.result.proposed, 16);
@@ -534,8 +486,7 @@ own_policy_gets_the_measured_load_per_ready_replica(void **state)
 	fixture_fini(&w);
 }
 
-static void
-samples_follow_the_hpa_unless_data_is_missing(void **state)
+TEST(samples_follow_the_hpa_unless_data_is_missing)
 {
 #define LAG TRACKS("{\"name\": \"lag\", \"external\": {\"metric\": \"m\"}, \"value\": 1}", "")
 	static const struct {
@@ -557,7 +508,6 @@ samples_follow_the_hpa_unless_data_is_missing(void **state)
 		{ ROW("25", LAG), "{\"lag\": {\"source\": 5, \"sum\": 2000}}", 25 },
 	};
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		struct fixture w;
 
@@ -569,8 +519,7 @@ samples_follow_the_hpa_unless_data_is_missing(void **state)
 }
 
 /* Agents report a CPU utilization of 0.25 in every case. */
-static void
-reports_count_only_where_they_are_the_source(void **state)
+TEST(reports_count_only_where_they_are_the_source)
 {
 #define FAILED "{\"cpu_avg\": {\"source\": 1, \"error\": \"down\"}}"
 #define REPORTED_CPU "{\"name\": \"cpu_avg\", \"value\": 0.5}"
@@ -588,7 +537,6 @@ reports_count_only_where_they_are_the_source(void **state)
 		{ ROW("8", WITH_METRICS(QUERIED("cpu_avg", "q"))), USAGE(4000, 8, ""), -1 },
 	};
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		struct fixture w;
 		struct value cpu;
@@ -604,8 +552,7 @@ reports_count_only_where_they_are_the_source(void **state)
 	}
 }
 
-static void
-entry_without_a_goal_is_only_input(void **state)
+TEST(entry_without_a_goal_is_only_input)
 {
 #define ALSO(entry) ROW("8", WITH_METRICS(entry))
 #define SAMPLE(source) "{\"m\": {\"source\": " #source ", \"sum\": 16000, \"pods\": 8}}"
@@ -618,7 +565,6 @@ entry_without_a_goal_is_only_input(void **state)
 		{ ALSO("{\"name\": \"m\", \"scrape\": {\"metric\": \"m\"}}"), SAMPLE(6), 16 },
 	};
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		struct fixture w;
 		struct value input;
@@ -634,12 +580,10 @@ entry_without_a_goal_is_only_input(void **state)
 	}
 }
 
-static void
-ignored_report_does_not_block_scale_in(void **state)
+TEST(ignored_report_does_not_block_scale_in)
 {
 	struct fixture w;
 
-	UNUSED(state);
 	fixture_init(&w, NULL, NULL, ROW("8", TRACKS(CPU_50, "")));
 	fixture_report(&w, "a", &(struct metric_bucket){ .key = STR(KEY),
 	    .start_s = fixture_now(&w) - 30, .sums = { .cpu_sum = 50, .cpu_n = 1 },
@@ -654,8 +598,7 @@ ignored_report_does_not_block_scale_in(void **state)
 	"{\"name\": \"jobs\", \"plugin\": {\"name\": \"p\", \"metric\": \"m\"}, " target "}"
 #define JOBS(milli, more) "{\"jobs\": {\"source\": 7, \"sum\": " #milli more "}}"
 
-static void
-plugin_sample_scales_the_ready_replicas(void **state)
+TEST(plugin_sample_scales_the_ready_replicas)
 {
 #define PER_REPLICA TRACKS(POLLED("\"per_replica\": 5"), "")
 	static const struct {
@@ -671,7 +614,6 @@ plugin_sample_scales_the_ready_replicas(void **state)
 		    JOBS(3000, ""), 12 },
 	};
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		struct fixture w;
 
@@ -682,12 +624,10 @@ plugin_sample_scales_the_ready_replicas(void **state)
 	}
 }
 
-static void
-plugin_sample_leaves_cpu_to_the_reports(void **state)
+TEST(plugin_sample_leaves_cpu_to_the_reports)
 {
 	struct fixture w;
 
-	UNUSED(state);
 	fixture_init(&w, NULL, NULL, ROW("8", TRACKS(CPU_50 "," POLLED("\"per_replica\": 5"), "")));
 	for (int s = 60; s > 0; s--)
 		report(&w, s, CPU);
@@ -697,13 +637,11 @@ plugin_sample_leaves_cpu_to_the_reports(void **state)
 }
 
 /* The mean per replica stays at twice its target, because it is minutes old. */
-static void
-late_plugin_sample_causes_one_step(void **state)
+TEST(late_plugin_sample_causes_one_step)
 {
 	uint32_t size = 4;
 	struct fixture w;
 
-	UNUSED(state);
 	fixture_init(&w, NULL, NULL, ROW("4", TRACKS(POLLED("\"value\": 2"), "")));
 	for (int t = 0; t < 20; t++)
 		size = decide_sampled(&w, size, size, JOBS(4000, ""));
@@ -711,15 +649,13 @@ late_plugin_sample_causes_one_step(void **state)
 	fixture_fini(&w);
 }
 
-static void
-plugin_sample_can_be_the_load_or_the_backlog(void **state)
+TEST(plugin_sample_can_be_the_load_or_the_backlog)
 {
 	static const char *const rows[] = {
 		ROW("4", TRACKS(POLLED("\"per_replica\": 5, \"forecast\": true"), "")),
 		ROW("4", TRACKS(POLLED("\"drain\": \"1m\""), "")),
 	};
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
 		uint32_t size = 4;
 		struct fixture w;
@@ -741,12 +677,10 @@ plugin_sample_can_be_the_load_or_the_backlog(void **state)
 }
 
 /* A single reported call leaves a partial window, with a latency of its own. */
-static void
-report_does_not_change_a_forecast_from_queries(void **state)
+TEST(report_does_not_change_a_forecast_from_queries)
 {
 	struct fixture w[2];
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(w); i++) {
 		fixture_init(&w[i], NULL, NULL, ROW("4", ", \"slo\": {\"p99_latency\": \"1s\"}"
 		    WITH_METRICS(QUERIED("request_rate", "r") ", " QUERIED("p99_latency_ms", "p"))));
@@ -769,12 +703,10 @@ report_does_not_change_a_forecast_from_queries(void **state)
 	}
 }
 
-static void
-backtest_converts_recorded_samples_to_its_size(void **state)
+TEST(backtest_converts_recorded_samples_to_its_size)
 {
 	struct fixture w;
 
-	UNUSED(state);
 	fixture_init(&w, NULL, NULL, ROW("8", TRACKS("{\"resource\": \"cpu\", \"average\": 1}", "")));
 	w.tick.queried = fixture_json(&w,
 	    "{\"" KEY "\": {\"" PIPELINE_SAMPLED "\": {\"cpu_usage\": 3}}}");
@@ -784,39 +716,14 @@ backtest_converts_recorded_samples_to_its_size(void **state)
 	fixture_fini(&w);
 }
 
-int
-main(void)
+TEST(unrelated_query_does_not_delay_agent_metrics)
 {
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(input_has_age_and_source),
-		cmocka_unit_test(steady_state_writes_no_rows),
-		cmocka_unit_test(metric_that_stops_blocks_scale_in_until_it_returns),
-		cmocka_unit_test(restart_does_not_make_calls_expected),
-		cmocka_unit_test(missing_metric_does_not_block_scale_out),
-		cmocka_unit_test(slow_sampling_is_not_stale),
-		cmocka_unit_test(counts_that_stop_are_stale_within_seconds),
-		cmocka_unit_test(idle_target_needs_no_latency),
-		cmocka_unit_test(removed_metric_expires_unless_the_spec_names_it),
-		cmocka_unit_test(target_at_zero_expects_no_utilization),
-		cmocka_unit_test(late_query_result_causes_no_overshoot),
-		cmocka_unit_test(delay_is_taken_from_offset_or_setting),
-		cmocka_unit_test(default_policy_does_not_overshoot_on_late_cpu),
-		cmocka_unit_test(trial_outlasts_the_range_of_a_histogram),
-		cmocka_unit_test(rate_query_is_not_delayed),
-		cmocka_unit_test(samples_scale_out_at_every_tick_without_overshoot),
-		cmocka_unit_test(own_policy_gets_the_measured_load_per_ready_replica),
-		cmocka_unit_test(samples_follow_the_hpa_unless_data_is_missing),
-		cmocka_unit_test(reports_count_only_where_they_are_the_source),
-		cmocka_unit_test(entry_without_a_goal_is_only_input),
-		cmocka_unit_test(ignored_report_does_not_block_scale_in),
-		cmocka_unit_test(plugin_sample_scales_the_ready_replicas),
-		cmocka_unit_test(plugin_sample_leaves_cpu_to_the_reports),
-		cmocka_unit_test(late_plugin_sample_causes_one_step),
-		cmocka_unit_test(plugin_sample_can_be_the_load_or_the_backlog),
-		cmocka_unit_test(report_does_not_change_a_forecast_from_queries),
-		cmocka_unit_test(backtest_converts_recorded_samples_to_its_size),
-		cmocka_unit_test(unrelated_query_does_not_delay_agent_metrics),
-	};
+	struct fixture w;
 
-	return cmocka_run_group_tests(tests, NULL, NULL);
+	fixture_init(&w, SCALING "desired_replicas := input.current_replicas * "
+	    "input.metrics.cpu_avg * 8", NOW(""),
+	    ROW("2", WITH_METRICS(QUERIED("jobs", "sum(jobs)"))));
+	w.tick.queried = fixture_json(&w, "{\"" KEY "\": {\"jobs\": 1}}");
+	assert_int_equal(run(&w, 2, 4, CPU), 32);
+	fixture_fini(&w);
 }

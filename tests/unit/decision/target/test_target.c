@@ -30,13 +30,11 @@ decide_for(struct fixture *w, int64_t seconds)
 	}
 }
 
-static void
-a_number_is_decided_with_reasons_trace_and_input(void **state)
+TEST(a_number_is_decided_with_reasons_trace_and_input)
 {
 	struct fixture w;
 	struct value row, input;
 
-	UNUSED(state);
 	fixture_init(&w, SCALING "desired_replicas := input.current_replicas +"
 	    " 2\nreasons contains \"because\"", "{}", ROW("3"));
 	busy(&w);
@@ -76,14 +74,12 @@ overwrite(struct arena *arena)
 }
 
 /* A target that has no decision yet has an empty reason. */
-static void
-copied_empty_text_is_independent_of_its_arena(void **state)
+TEST(copied_empty_text_is_independent_of_its_arena)
 {
 	struct arena *copy = arena_new();
 	char reason[] = "?";
 	struct pipeline_result result = { .sample.reason = reason };
 
-	UNUSED(state);
 	reason[0] = '\0';
 	pipeline_result_copy(&result, true, copy);
 	reason[0] = '?';
@@ -91,15 +87,13 @@ copied_empty_text_is_independent_of_its_arena(void **state)
 	arena_free(copy);
 }
 
-static void
-copied_result_is_independent_of_its_arena(void **state)
+TEST(copied_result_is_independent_of_its_arena)
 {
 	struct arena *first = arena_new();
 	struct buf before = { 0 }, after = { 0 };
 	struct fixture w;
 	struct value input;
 
-	UNUSED(state);
 	fixture_init(&w,
 	    SCALING "desired_replicas := 5\nreasons contains "
 		    "\"because\"",
@@ -131,13 +125,27 @@ copied_result_is_independent_of_its_arena(void **state)
 	fixture_fini(&w);
 }
 
-static void
-unchanged_target_writes_nothing(void **state)
+TEST(input_independent_rules_cost_no_fuel)
+{
+	struct fixture w;
+
+	fixture_init(&w, SCALING
+	    "table[x] := x + 2 if some x in numbers.range(1, 20000)\n"
+	    "desired_replicas := table[input.current_replicas]", AT_ONCE, ROW("5"));
+	busy(&w);
+	w.observed = (struct pipeline_observed){ true, 5, w.tick.tick_ns };
+	w.tick.fuel = 2000;
+	fixture_target(&w);
+	assert_int_equal(w.result.failure, PIPELINE_OK);
+	assert_int_equal(w.result.desired, 7);
+	fixture_fini(&w);
+}
+
+TEST(unchanged_target_writes_nothing)
 {
 	struct fixture w;
 	int i;
 
-	UNUSED(state);
 	fixture_init(&w, SCALING "desired_replicas := 4", "{}", ROW("4"));
 	for (i = 0; i < 10; i++) {
 		busy(&w);
@@ -149,13 +157,11 @@ unchanged_target_writes_nothing(void **state)
 	fixture_fini(&w);
 }
 
-static void
-new_version_is_recorded_once(void **state)
+TEST(new_version_is_recorded_once)
 {
 	struct diag diag = { 0 };
 	struct fixture w;
 
-	UNUSED(state);
 	fixture_init(&w, SCALING "desired_replicas := 4", "{}", ROW("4"));
 	busy(&w);
 	fixture_target(&w);
@@ -172,12 +178,10 @@ new_version_is_recorded_once(void **state)
 	fixture_fini(&w);
 }
 
-static void
-scale_in_waits_and_then_happens(void **state)
+TEST(scale_in_waits_and_then_happens)
 {
 	struct fixture w;
 
-	UNUSED(state);
 	fixture_init(&w, SCALING "desired_replicas := 2", "{}", ROW("6"));
 	busy(&w);
 	decide_for(&w, 290);
@@ -187,12 +191,10 @@ scale_in_waits_and_then_happens(void **state)
 	fixture_fini(&w);
 }
 
-static void
-missing_metrics_block_scale_in(void **state)
+TEST(missing_metrics_block_scale_in)
 {
 	struct fixture w;
 
-	UNUSED(state);
 	fixture_init(&w, SCALING "desired_replicas := 2", "{}", ROW("6"));
 	for (int i = 0; i < 60; i++)
 		fixture_target(&w);
@@ -216,12 +218,10 @@ listen_for(struct fixture *w, int64_t seconds)
 	}
 }
 
-static void
-a_cold_controller_only_scales_out(void **state)
+TEST(a_cold_controller_only_scales_out)
 {
 	struct fixture w;
 
-	UNUSED(state);
 	fixture_init(&w, SCALING "desired_replicas := 2 if "
 	    "input.current_replicas < 9\ndesired_replicas := 9 if "
 	    "input.current_replicas == 9", AT_ONCE, ROW("6"));
@@ -235,12 +235,10 @@ a_cold_controller_only_scales_out(void **state)
 }
 
 /* The desired count is not an observation. */
-static void
-steps_wait_for_the_first_observation(void **state)
+TEST(steps_wait_for_the_first_observation)
 {
 	struct fixture w;
 
-	UNUSED(state);
 	fixture_init(&w, SCALING "desired_replicas := input.current_replicas +"
 	    " 1", "{}", ROW("3"));
 	busy(&w);
@@ -261,8 +259,7 @@ struct result_case {
 	uint32_t desired;
 };
 
-static void
-unusable_results_keep_the_count(void **state)
+TEST(unusable_results_keep_the_count)
 {
 	static const struct result_case answers[] = {
 		{ "desired_replicas := 7", PIPELINE_OK, 7 },
@@ -296,7 +293,6 @@ unusable_results_keep_the_count(void **state)
 		{ "ratio := 1e300", PIPELINE_UNUSABLE, 5 },
 	};
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(answers); i++) {
 		struct buf source = { 0 };
 		struct fixture w;
@@ -319,30 +315,10 @@ unusable_results_keep_the_count(void **state)
 	}
 }
 
-static void
-input_independent_rules_cost_no_fuel(void **state)
+TEST(bundle_that_did_not_compile_keeps_the_size)
 {
 	struct fixture w;
 
-	UNUSED(state);
-	fixture_init(&w, SCALING
-	    "table[x] := x + 2 if some x in numbers.range(1, 20000)\n"
-	    "desired_replicas := table[input.current_replicas]", AT_ONCE, ROW("5"));
-	busy(&w);
-	w.observed = (struct pipeline_observed){ true, 5, w.tick.tick_ns };
-	w.tick.fuel = 2000;
-	fixture_target(&w);
-	assert_int_equal(w.result.failure, PIPELINE_OK);
-	assert_int_equal(w.result.desired, 7);
-	fixture_fini(&w);
-}
-
-static void
-bundle_that_did_not_compile_keeps_the_size(void **state)
-{
-	struct fixture w;
-
-	UNUSED(state);
 	fixture_init(&w, NULL, NULL, ROW("5"));
 	w.tick.active.version = 3;
 	busy(&w);
@@ -356,12 +332,10 @@ bundle_that_did_not_compile_keeps_the_size(void **state)
 	fixture_fini(&w);
 }
 
-static void
-the_operators_bounds_hold(void **state)
+TEST(the_operators_bounds_hold)
 {
 	struct fixture w;
 
-	UNUSED(state);
 	fixture_init(&w, SCALING "desired_replicas := 100000",
 	    "{\"regent\": {\"targets\": {\"*\": {"
 	    "\"scale_up\": {\"replicas\": 100000}}}}}", ROW("5"));
@@ -373,12 +347,10 @@ the_operators_bounds_hold(void **state)
 
 /* Relative steps */
 
-static void
-a_step_is_not_taken_twice_while_it_is_made(void **state)
+TEST(a_step_is_not_taken_twice_while_it_is_made)
 {
 	struct fixture w;
 
-	UNUSED(state);
 	fixture_init(&w, SCALING "desired_replicas := input.current_replicas +"
 	    " 1", "{}", ROW("3"));
 	busy(&w);
@@ -408,12 +380,10 @@ a_step_is_not_taken_twice_while_it_is_made(void **state)
 	fixture_fini(&w);
 }
 
-static void
-a_step_is_taken_again_when_it_was_made(void **state)
+TEST(a_step_is_taken_again_when_it_was_made)
 {
 	struct fixture w;
 
-	UNUSED(state);
 	fixture_init(&w, SCALING "desired_replicas := input.current_replicas +"
 	    " 1", "{}", ROW("3"));
 	busy(&w);
@@ -426,12 +396,10 @@ a_step_is_taken_again_when_it_was_made(void **state)
 	fixture_fini(&w);
 }
 
-static void
-stale_observation_is_ignored(void **state)
+TEST(stale_observation_is_ignored)
 {
 	struct fixture w;
 
-	UNUSED(state);
 	fixture_init(&w, SCALING "desired_replicas := input.current_replicas",
 	    AT_ONCE, ROW("6"));
 	busy(&w);
@@ -448,12 +416,10 @@ stale_observation_is_ignored(void **state)
 	fixture_fini(&w);
 }
 
-static void
-ratio_needs_observed_replicas(void **state)
+TEST(ratio_needs_observed_replicas)
 {
 	struct fixture w;
 
-	UNUSED(state);
 	fixture_init(&w, SCALING "ratio := 2", "{}", ROW("3"));
 	busy(&w);
 	fixture_target(&w);
@@ -465,12 +431,10 @@ ratio_needs_observed_replicas(void **state)
 	fixture_fini(&w);
 }
 
-static void
-new_target_adopts_observed_size(void **state)
+TEST(new_target_adopts_observed_size)
 {
 	struct fixture w;
 
-	UNUSED(state);
 	fixture_init(&w, SCALING "x := 1", "{}", ROW("1"));
 	w.row = value_object_with(w.arena, w.row, value_string_c("changed"),
 	    value_object_with(w.arena, value_object_from(NULL, 0),
@@ -488,13 +452,11 @@ new_target_adopts_observed_size(void **state)
 	fixture_fini(&w);
 }
 
-static void
-wait_for_first_observation_times_out(void **state)
+TEST(wait_for_first_observation_times_out)
 {
 	struct fixture w;
 	int ticks = 0;
 
-	UNUSED(state);
 	fixture_init(&w, SCALING "x := 1", "{}", ROW("1"));
 	w.row = value_object_with(w.arena, w.row, value_string_c("changed"),
 	    value_object_with(w.arena, value_object_from(NULL, 0),
@@ -506,13 +468,11 @@ wait_for_first_observation_times_out(void **state)
 	fixture_fini(&w);
 }
 
-static void
-input_has_history_and_circuits(void **state)
+TEST(input_has_history_and_circuits)
 {
 	struct fixture w;
 	struct value input;
 
-	UNUSED(state);
 	fixture_init(&w, SCALING "desired_replicas := 4 if count(input.history)"
 	    " == 0\ndesired_replicas := 5 if {\n"
 	    "input.history[0].desired_replicas == 4\n"
@@ -532,12 +492,10 @@ input_has_history_and_circuits(void **state)
 	fixture_fini(&w);
 }
 
-static void
-the_same_inputs_give_the_same_bytes(void **state)
+TEST(the_same_inputs_give_the_same_bytes)
 {
 	struct buf bytes[2] = { { 0 }, { 0 } };
 
-	UNUSED(state);
 	for (int i = 0; i < 2; i++) {
 		struct fixture w;
 
@@ -559,12 +517,10 @@ the_same_inputs_give_the_same_bytes(void **state)
 	buf_fini(&bytes[1]);
 }
 
-static void
-a_tick_is_decided_once(void **state)
+TEST(a_tick_is_decided_once)
 {
 	struct fixture w;
 
-	UNUSED(state);
 	fixture_init(&w, SCALING "desired_replicas := input.current_replicas +"
 	    " 1", "{}", ROW("3"));
 	busy(&w);
@@ -576,12 +532,10 @@ a_tick_is_decided_once(void **state)
 	fixture_fini(&w);
 }
 
-static void
-invalid_settings_keep_the_count(void **state)
+TEST(invalid_settings_keep_the_count)
 {
 	struct fixture w;
 
-	UNUSED(state);
 	fixture_init(&w, SCALING "desired_replicas := 9", "{}",
 	    "{\"key\": \"eu/production/deployment/checkout\", \"desired\": 3,"
 	    " \"spec\": {\"settings\": {\"up_tolerence\": 5}}}");
@@ -608,13 +562,48 @@ queried(struct fixture *w, const char *answer)
 	WITH_METRICS(QUERIED("queue", "q") ", " QUERIED("error_rate", "e")) "}}"
 #define BY_QUEUE SCALING "desired_replicas := input.metrics.queue / 10"
 
-static void
-query_results_are_metrics_and_evidence(void **state)
+#define PINNED(until) \
+	"{\"key\": \"" KEY "\", \"revision\": 7, \"desired\": 4," \
+	" \"changed\": {\"revision\": 7}, \"decided\": {\"revision\": 5}," \
+	" \"override\": {\"kind\": \"pause\", \"replicas\": 4, \"user\": \"0@1\"," \
+	" \"note\": \"incident\", \"until\": " until "}," \
+	" \"spec\": {\"min\": 1, \"max\": 20}}"
+
+TEST(override_keeps_size_until_it_expires)
+{
+	struct fixture w;
+	struct value row;
+
+	/* The third tick is the first at or after the override's end. */
+	fixture_init(&w, SCALING "desired_replicas := 9", "{}",
+	    PINNED("1700000015000000000"));
+	busy(&w);
+	row = fixture_target(&w);
+	assert_int_equal(fixture_int(row, "desired"), 4);
+	assert_int_equal(fixture_int(row, "proposed"), 9);
+	assert_string_equal(fixture_text(&w, row, "reason"), "the policy "
+	    "proposes 9; override 4 (paused by 0@1 until "
+	    "2023-11-14T22:13:35Z: incident)");
+	assert_false(value_defined(fixture_get(row, "override_expired")));
+	w.row = value_object_with(w.arena, w.row, value_string_c("decided"),
+	    fixture_json(&w, "{\"revision\": 8}"));
+	busy(&w);
+	row = fixture_target(&w); /* Recorded once. */
+	assert_false(value_defined(fixture_get(row, "reason")));
+	busy(&w);
+	row = fixture_target(&w);
+	assert_int_equal(fixture_get(row, "override_expired").tag, VALUE_TRUE);
+	assert_int_equal(fixture_int(row, "desired"), 9);
+	assert_non_null(strstr(fixture_text(&w, row, "reason"),
+	    "override expired: paused by 0@1: incident"));
+	fixture_fini(&w);
+}
+
+TEST(query_results_are_metrics_and_evidence)
 {
 	struct fixture w;
 	struct value row, metrics;
 
-	UNUSED(state);
 	fixture_init(&w, BY_QUEUE, AT_ONCE, ASKING("6"));
 	/* Without agent reports, query results are enough evidence for scale-in. */
 	w.tick.queried = queried(&w, "50");
@@ -633,12 +622,10 @@ query_results_are_metrics_and_evidence(void **state)
 	fixture_fini(&w);
 }
 
-static void
-missing_query_result_is_absent_not_zero(void **state)
+TEST(missing_query_result_is_absent_not_zero)
 {
 	struct fixture w;
 
-	UNUSED(state);
 	fixture_init(&w, BY_QUEUE, AT_ONCE, ASKING("6"));
 	w.tick.queried = queried(&w, "null");
 	fixture_target(&w);
@@ -666,52 +653,11 @@ missing_query_result_is_absent_not_zero(void **state)
 	fixture_fini(&w);
 }
 
-#define PINNED(until) \
-	"{\"key\": \"" KEY "\", \"revision\": 7, \"desired\": 4," \
-	" \"changed\": {\"revision\": 7}, \"decided\": {\"revision\": 5}," \
-	" \"override\": {\"kind\": \"pause\", \"replicas\": 4, \"user\": \"0@1\"," \
-	" \"note\": \"incident\", \"until\": " until "}," \
-	" \"spec\": {\"min\": 1, \"max\": 20}}"
-
-static void
-override_keeps_size_until_it_expires(void **state)
-{
-	struct fixture w;
-	struct value row;
-
-	UNUSED(state);
-	/* The third tick is the first at or after the override's end. */
-	fixture_init(&w, SCALING "desired_replicas := 9", "{}",
-	    PINNED("1700000015000000000"));
-	busy(&w);
-	row = fixture_target(&w);
-	assert_int_equal(fixture_int(row, "desired"), 4);
-	assert_int_equal(fixture_int(row, "proposed"), 9);
-	assert_string_equal(fixture_text(&w, row, "reason"), "the policy "
-	    "proposes 9; override 4 (paused by 0@1 until "
-	    "2023-11-14T22:13:35Z: incident)");
-	assert_false(value_defined(fixture_get(row, "override_expired")));
-	w.row = value_object_with(w.arena, w.row, value_string_c("decided"),
-	    fixture_json(&w, "{\"revision\": 8}"));
-	busy(&w);
-	row = fixture_target(&w); /* Recorded once. */
-	assert_false(value_defined(fixture_get(row, "reason")));
-	busy(&w);
-	row = fixture_target(&w);
-	assert_int_equal(fixture_get(row, "override_expired").tag, VALUE_TRUE);
-	assert_int_equal(fixture_int(row, "desired"), 9);
-	assert_non_null(strstr(fixture_text(&w, row, "reason"),
-	    "override expired: paused by 0@1: incident"));
-	fixture_fini(&w);
-}
-
-static void
-rejected_rate_uses_the_queried_request_rate(void **state)
+TEST(rejected_rate_uses_the_queried_request_rate)
 {
 	struct fixture w;
 	struct value metrics;
 
-	UNUSED(state);
 	fixture_init(&w, SCALING "desired_replicas := 7", AT_ONCE,
 	    "{\"key\": \"" KEY "\", \"revision\": 7, \"desired\": 6, \"spec\": {"
 	    "\"min\": 1, \"max\": 20" WITH_METRICS(QUERIED("request_rate", "q")) "}}");
@@ -723,45 +669,4 @@ rejected_rate_uses_the_queried_request_rate(void **state)
 	metrics = fixture_get(fixture_get(fixture_target(&w), "input"), "metrics");
 	assert_true(value_to_double(fixture_get(metrics, "rejected_rate")) == 0.5);
 	fixture_fini(&w);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(
-		    a_number_is_decided_with_reasons_trace_and_input),
-		cmocka_unit_test(copied_empty_text_is_independent_of_its_arena),
-		cmocka_unit_test(
-		    copied_result_is_independent_of_its_arena),
-		cmocka_unit_test(input_independent_rules_cost_no_fuel),
-		cmocka_unit_test(unchanged_target_writes_nothing),
-		cmocka_unit_test(new_version_is_recorded_once),
-		cmocka_unit_test(scale_in_waits_and_then_happens),
-		cmocka_unit_test(missing_metrics_block_scale_in),
-		cmocka_unit_test(a_cold_controller_only_scales_out),
-		cmocka_unit_test(steps_wait_for_the_first_observation),
-		cmocka_unit_test(unusable_results_keep_the_count),
-		cmocka_unit_test(bundle_that_did_not_compile_keeps_the_size),
-		cmocka_unit_test(the_operators_bounds_hold),
-		cmocka_unit_test(a_step_is_not_taken_twice_while_it_is_made),
-		cmocka_unit_test(a_step_is_taken_again_when_it_was_made),
-		cmocka_unit_test(stale_observation_is_ignored),
-		cmocka_unit_test(ratio_needs_observed_replicas),
-		cmocka_unit_test(new_target_adopts_observed_size),
-		cmocka_unit_test(wait_for_first_observation_times_out),
-		cmocka_unit_test(input_has_history_and_circuits),
-		cmocka_unit_test(the_same_inputs_give_the_same_bytes),
-		cmocka_unit_test(a_tick_is_decided_once),
-		cmocka_unit_test(invalid_settings_keep_the_count),
-		cmocka_unit_test(
-		    override_keeps_size_until_it_expires),
-		cmocka_unit_test(
-		    query_results_are_metrics_and_evidence),
-		cmocka_unit_test(
-		    missing_query_result_is_absent_not_zero),
-		cmocka_unit_test(rejected_rate_uses_the_queried_request_rate),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -62,8 +62,7 @@ set_field(struct fixture *w, const char *name, const char *json)
 	"\"settings\": {\"emulate\": \"hpa_without_behavior\", \"scale_up\": {\"percent\": 100}}"
 
 /* Only the emulated HPA may go from 1 to 4 replicas at this rate limit. */
-static void
-hpa_is_not_emulated_for_an_slo_or_another_policy(void **state)
+TEST(hpa_is_not_emulated_for_an_slo_or_another_policy)
 {
 	static const struct {
 		const char *policy, *row;
@@ -74,7 +73,6 @@ hpa_is_not_emulated_for_an_slo_or_another_policy(void **state)
 		{ SCALING "desired_replicas := 9", ROW("1", EMULATED, DECIDED), 2 },
 	};
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		struct fixture w;
 
@@ -85,12 +83,10 @@ hpa_is_not_emulated_for_an_slo_or_another_policy(void **state)
 	}
 }
 
-static void
-late_observation_is_adopted(void **state)
+TEST(late_observation_is_adopted)
 {
 	struct fixture w;
 
-	UNUSED(state);
 	fixture_init(&w, NO_OPINION, "{}", ROW("2", "\"min\": 2", ""));
 	run(&w, 10, -1);
 	assert_int_equal(stored_size(&w), ROW_SIZE_UNKNOWN);
@@ -108,12 +104,10 @@ late_observation_is_adopted(void **state)
 	fixture_fini(&w);
 }
 
-static void
-adoption_does_not_wake_an_idle_workload(void **state)
+TEST(adoption_does_not_wake_an_idle_workload)
 {
 	struct fixture w;
 
-	UNUSED(state);
 	fixture_init(&w, NULL, NULL, ROW("1", "\"min\": 0, " ZERO, ""));
 	observe(&w, 0, 0, 0);
 	for (int i = 0; i < 10; i++)
@@ -121,12 +115,10 @@ adoption_does_not_wake_an_idle_workload(void **state)
 	fixture_fini(&w);
 }
 
-static void
-takeover_restarts_stabilization_at_the_live_size(void **state)
+TEST(takeover_restarts_stabilization_at_the_live_size)
 {
 	struct fixture w;
 
-	UNUSED(state);
 	fixture_init(&w, SCALING "desired_replicas := 3", "{}", ROW("3", "\"min\": 2", DECIDED));
 	observe(&w, 9, 9, 9);
 	w.observed.yielded = true;
@@ -139,12 +131,10 @@ takeover_restarts_stabilization_at_the_live_size(void **state)
 	fixture_fini(&w);
 }
 
-static void
-leaving_observe_mode_adopts_the_size(void **state)
+TEST(leaving_observe_mode_adopts_the_size)
 {
 	struct fixture w;
 
-	UNUSED(state);
 	fixture_init(&w, SCALING "desired_replicas := 3", "{}",
 	    ROW("3", "\"mode\": \"observe\"", DECIDED));
 	observe(&w, 9, 9, 9);
@@ -156,12 +146,10 @@ leaving_observe_mode_adopts_the_size(void **state)
 	fixture_fini(&w);
 }
 
-static void
-tolerance_of_a_following_hpa_is_not_stuck(void **state)
+TEST(tolerance_of_a_following_hpa_is_not_stuck)
 {
 	struct fixture w;
 
-	UNUSED(state);
 	fixture_init(&w, NO_OPINION, "{}", ROW("18", "\"min\": 2", DECIDED));
 	for (uint32_t size = 20; size <= 21; size++) {
 		observe(&w, size, size, size);
@@ -172,12 +160,10 @@ tolerance_of_a_following_hpa_is_not_stuck(void **state)
 	fixture_fini(&w);
 }
 
-static void
-observation_takes_precedence_over_replicas(void **state)
+TEST(observation_takes_precedence_over_replicas)
 {
 	struct fixture w;
 
-	UNUSED(state);
 	fixture_init(&w, NO_OPINION, "{}", ROW("4", "\"replicas\": 4, " ZERO, ""));
 	assert_int_equal(run(&w, 3, -1), 4);
 	assert_int_equal(stored_size(&w), ROW_SIZE_PROVISIONAL);
@@ -187,12 +173,10 @@ observation_takes_precedence_over_replicas(void **state)
 	fixture_fini(&w);
 }
 
-static void
-replicas_can_be_added_later(void **state)
+TEST(replicas_can_be_added_later)
 {
 	struct fixture w;
 
-	UNUSED(state);
 	fixture_init(&w, NO_OPINION, "{}", ROW("2", "\"min\": 2", ""));
 	run(&w, 3, -1);
 	set_field(&w, "spec", "{\"min\": 2, \"replicas\": 6}");
@@ -201,12 +185,10 @@ replicas_can_be_added_later(void **state)
 	fixture_fini(&w);
 }
 
-static void
-first_proposal_is_not_limited_by_the_placeholder(void **state)
+TEST(first_proposal_is_not_limited_by_the_placeholder)
 {
 	struct fixture w;
 
-	UNUSED(state);
 	fixture_init(&w, SCALING "desired_replicas := 40 if input.metrics."
 	    "request_rate > 0\nelse := 1", "{}", ROW("2", "\"min\": 2", ""));
 	/* Without metrics, the minimum is not a decision. */
@@ -217,8 +199,7 @@ first_proposal_is_not_limited_by_the_placeholder(void **state)
 	fixture_fini(&w);
 }
 
-static void
-restored_count_is_outdated(void **state)
+TEST(restored_count_is_outdated)
 {
 	static const char *const rows[] = {
 		ROW("2", "\"replicas\": 2", DECIDED ", \"fence\": 9"),
@@ -229,7 +210,6 @@ restored_count_is_outdated(void **state)
 		ROW("2", "\"min\": 1", DECIDED ", \"status\": {\"override_time\": 5}"),
 	};
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
 		struct fixture w;
 
@@ -244,12 +224,10 @@ restored_count_is_outdated(void **state)
 	}
 }
 
-static void
-pause_does_not_confirm_a_placeholder(void **state)
+TEST(pause_does_not_confirm_a_placeholder)
 {
 	struct fixture w;
 
-	UNUSED(state);
 	fixture_init(&w, NO_OPINION, "{}", ROW("2", "\"min\": 2",
 	    ", \"override\": {\"kind\": \"pause\", \"replicas\": 2, \"time\": 5}"));
 	observe(&w, 9, 9, 9);
@@ -260,12 +238,10 @@ pause_does_not_confirm_a_placeholder(void **state)
 	fixture_fini(&w);
 }
 
-static void
-override_is_usable_only_while_it_lasts(void **state)
+TEST(override_is_usable_only_while_it_lasts)
 {
 	struct fixture w;
 
-	UNUSED(state);
 	fixture_init(&w, NO_OPINION, "{}", ROW("3", "\"min\": 1",
 	    ", \"override\": {\"kind\": \"set\", \"replicas\": 3, \"time\": 5}"));
 	assert_int_equal(stored_size(&w), ROW_SIZE_CONFIRMED);
@@ -278,12 +254,10 @@ override_is_usable_only_while_it_lasts(void **state)
 	fixture_fini(&w);
 }
 
-static void
-pending_replicas_do_not_multiply_a_ratio(void **state)
+TEST(pending_replicas_do_not_multiply_a_ratio)
 {
 	struct fixture w;
 
-	UNUSED(state);
 	fixture_init(&w, SCALING "ratio := 2", AT_ONCE, ROW("4", "\"min\": 1", DECIDED));
 	for (uint32_t i = 0, n = 4; i < 100; i++) {
 		observe(&w, n, n, 4);
@@ -299,12 +273,10 @@ pending_replicas_do_not_multiply_a_ratio(void **state)
 	fixture_fini(&w);
 }
 
-static void
-unready_surge_is_neither_capacity_nor_stuck(void **state)
+TEST(unready_surge_is_neither_capacity_nor_stuck)
 {
 	struct fixture w;
 
-	UNUSED(state);
 	fixture_init(&w, SCALING "desired_replicas := input.metrics.request_rate / 10",
 	    "{}", ROW("12", "\"min\": 1", DECIDED));
 	observe(&w, 12, 15, 12);
@@ -317,12 +289,10 @@ unready_surge_is_neither_capacity_nor_stuck(void **state)
 	fixture_fini(&w);
 }
 
-static void
-schedule_without_metrics_returns_to_min(void **state)
+TEST(schedule_without_metrics_returns_to_min)
 {
 	struct fixture w;
 
-	UNUSED(state);
 	fixture_init(&w, NO_OPINION, "{}", ROW("2", SCHEDULE, ""));
 	assert_int_equal(run(&w, 40, -1), 5);
 	assert_int_equal(stored_size(&w), ROW_SIZE_PROVISIONAL);
@@ -330,12 +300,10 @@ schedule_without_metrics_returns_to_min(void **state)
 	fixture_fini(&w);
 }
 
-static void
-schedule_with_missing_metrics_keeps_its_size(void **state)
+TEST(schedule_with_missing_metrics_keeps_its_size)
 {
 	struct fixture w;
 
-	UNUSED(state);
 	fixture_init(&w, NO_OPINION, "{}", ROW("2", SCHEDULE, ""));
 	run(&w, 1, 100);
 	assert_int_equal(run(&w, 60, -1), 5);
@@ -346,12 +314,10 @@ schedule_with_missing_metrics_keeps_its_size(void **state)
 	fixture_fini(&w);
 }
 
-static void
-only_an_idle_target_goes_to_zero(void **state)
+TEST(only_an_idle_target_goes_to_zero)
 {
 	struct fixture w;
 
-	UNUSED(state);
 	fixture_init(&w, SCALING "desired_replicas := 0", AT_ONCE,
 	    ROW("2", ZERO, DECIDED));
 	assert_int_equal(run(&w, 20, 1), 1);
@@ -360,12 +326,10 @@ only_an_idle_target_goes_to_zero(void **state)
 	fixture_fini(&w);
 }
 
-static void
-woken_target_stays_up_until_the_metrics_arrive(void **state)
+TEST(woken_target_stays_up_until_the_metrics_arrive)
 {
 	struct fixture w;
 
-	UNUSED(state);
 	fixture_init(&w, SCALING "desired_replicas := 0", AT_ONCE,
 	    ROW("0", ZERO, DECIDED));
 	assert_int_equal(run(&w, 2, 0), 0);
@@ -376,31 +340,4 @@ woken_target_stays_up_until_the_metrics_arrive(void **state)
 	assert_int_equal(run(&w, 5, 0), 1);
 	assert_int_equal(run(&w, 1, 0), 0);
 	fixture_fini(&w);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(hpa_is_not_emulated_for_an_slo_or_another_policy),
-		cmocka_unit_test(late_observation_is_adopted),
-		cmocka_unit_test(adoption_does_not_wake_an_idle_workload),
-		cmocka_unit_test(takeover_restarts_stabilization_at_the_live_size),
-		cmocka_unit_test(leaving_observe_mode_adopts_the_size),
-		cmocka_unit_test(tolerance_of_a_following_hpa_is_not_stuck),
-		cmocka_unit_test(observation_takes_precedence_over_replicas),
-		cmocka_unit_test(replicas_can_be_added_later),
-		cmocka_unit_test(first_proposal_is_not_limited_by_the_placeholder),
-		cmocka_unit_test(restored_count_is_outdated),
-		cmocka_unit_test(pause_does_not_confirm_a_placeholder),
-		cmocka_unit_test(override_is_usable_only_while_it_lasts),
-		cmocka_unit_test(pending_replicas_do_not_multiply_a_ratio),
-		cmocka_unit_test(unready_surge_is_neither_capacity_nor_stuck),
-		cmocka_unit_test(schedule_without_metrics_returns_to_min),
-		cmocka_unit_test(schedule_with_missing_metrics_keeps_its_size),
-		cmocka_unit_test(only_an_idle_target_goes_to_zero),
-		cmocka_unit_test(woken_target_stays_up_until_the_metrics_arrive),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -24,100 +24,6 @@ bucket_of(double us)
 	    (unsigned)at;
 }
 
-static void
-latencies_have_the_buckets_of_histograms(void **state)
-{
-	struct rng rng;
-	unsigned i, near = 0;
-
-	UNUSED(state);
-	rng_seed(&rng, 1);
-	for (i = 0; i < 300000; i++) {
-		double ns = floor(exp2(rng_double(&rng) * 46));
-		unsigned got = latency_bucket((uint64_t)ns);
-
-		if (got == bucket_of(ns / 1000))
-			continue;
-		/* Allow a mismatch within 2 ppm of a bucket boundary. */
-		near++;
-		assert_true(got == bucket_of(ns / 1000 * (1 - 2e-6)) ||
-		    got == bucket_of(ns / 1000 * (1 + 2e-6)));
-	}
-	assert_true(near < 100);
-	assert_int_equal(latency_bucket(0), 0);
-	assert_int_equal(latency_bucket(1000), 0);
-	assert_int_equal(latency_bucket(2000), 31); /* Upper bounds are inclusive. */
-	assert_int_equal(latency_bucket(2001), 32);
-	assert_int_equal(latency_bucket(UINT64_MAX), RING_LATENCIES - 1);
-}
-
-static void
-handle_works_after_fork(void **state)
-{
-	struct regent_circuit_decision result;
-	struct regent_circuit *circuit;
-	struct shm_env env;
-	int status;
-	pid_t pid;
-
-	UNUSED(state);
-	shm_env_init(&env, "");
-	circuit = shm_env_open(&env, "payments");
-	fflush(stdout);
-	pid = fork();
-	assert_true(pid >= 0);
-	if (pid == 0)
-		_exit(!regent_circuit_check(circuit, &result) ||
-		    !regent_circuit_report(circuit, &result, 0, 1));
-	assert_true(regent_circuit_check(circuit, &result));
-	assert_true(regent_circuit_report(circuit, &result, 0, 1));
-	assert_int_equal(waitpid(pid, &status, 0), pid);
-	assert_int_equal(status, 0);
-	assert_true(shm_env_drain(&env));
-	assert_int_equal(env.calls, 2);
-	regent_circuit_close(circuit);
-	shm_env_fini(&env);
-}
-
-static void
-errno_is_preserved(void **state)
-{
-	struct regent_circuit_decision result;
-	struct regent_circuit *circuit;
-	unsigned i;
-
-	UNUSED(state);
-	assert_int_equal(regent_circuit_open("/tmp/regent-no-such", "x",
-	    &circuit), 0);
-	errno = EDOM;
-	for (i = 0; i < 1000; i++)
-		assert_true(regent_circuit_check(circuit, &result));
-	usleep(1100000); /* Wait until a refresh is due. */
-	errno = EDOM;
-	assert_true(regent_circuit_check(circuit, &result));
-	assert_int_equal(errno, EDOM);
-	regent_circuit_close(circuit);
-}
-
-static void
-names_and_directories_have_limits(void **state)
-{
-	struct regent_circuit *circuit;
-	char text[2000];
-
-	UNUSED(state);
-	memset(text, 'x', sizeof(text));
-	text[REGENT_CIRCUIT_NAME_MAX + 1] = '\0';
-	assert_int_equal(regent_circuit_open("/tmp", text, &circuit), EINVAL);
-	text[REGENT_CIRCUIT_NAME_MAX] = '\0';
-	assert_int_equal(regent_circuit_open("/tmp", text, &circuit), 0);
-	regent_circuit_close(circuit);
-	memset(text, 'x', sizeof(text) - 1);
-	text[sizeof(text) - 1] = '\0';
-	assert_int_equal(regent_circuit_open(text, "x", &circuit),
-	    ENAMETOOLONG);
-}
-
 /* -- Response parsing -- */
 
 static const struct {
@@ -150,93 +56,6 @@ static const struct {
 	    "\"allow\":true}", false, false, "", 0 },
 };
 
-static void
-responses_are_parsed_strictly(void **state)
-{
-	size_t i;
-
-	UNUSED(state);
-	for (i = 0; i < ARRAY_LEN(responses); i++) {
-		struct check_response result = { 0 };
-
-		if (check_response_parse(str_from_c(responses[i].text), &result) !=
-		    responses[i].ok)
-			fail_msg("%s", responses[i].text);
-		assert_int_equal(result.allow, responses[i].allow);
-		assert_string_equal(result.reason, responses[i].reason);
-		assert_int_equal(result.retry_after_ms,
-		    responses[i].retry_after_ms);
-	}
-}
-
-static void
-a_long_reason_is_cut_between_characters(void **state)
-{
-	struct buf text = { 0 };
-	struct check_response result;
-	unsigned i;
-
-	UNUSED(state);
-	buf_add_c(&text, "{\"allow\":false,\"reason\":\"x");
-	for (i = 0; i < 100; i++)
-		buf_add_c(&text, "\303\251");
-	buf_add_c(&text, "y\"}");
-	assert_true(check_response_parse(buf_str(&text), &result));
-	assert_int_equal(strlen(result.reason), 127);
-	assert_true(utf8_valid(str_from_c(result.reason)));
-	buf_fini(&text);
-}
-
-static void
-retry_budget_has_a_minimum_and_expires(void **state)
-{
-	const struct regent_call_settings s = { .budget_ratio = 0.1, .budget_min_per_second = 0.5 };
-	static const struct {
-		int at_s, requests, retries;
-	} steps[] = { { 100, 1, 5 }, { 105, 199, 15 }, { 110, 0, 0 }, { 116, 0, 5 } };
-	struct retry_budget budget = { 0 };
-
-	UNUSED(state);
-	for (size_t i = 0; i < ARRAY_LEN(steps); i++) {
-		int64_t now_ns = steps[i].at_s * NS_PER_S;
-
-		for (int k = 0; k < steps[i].requests; k++)
-			retry_budget_deposit(&budget, now_ns);
-		for (int k = 0; k < steps[i].retries; k++)
-			assert_true(retry_budget_withdraw(&budget, &s, now_ns));
-		assert_false(retry_budget_withdraw(&budget, &s, now_ns));
-	}
-}
-
-static void
-largest_settings_fit_into_shared_memory(void **state)
-{
-	struct arena *arena = arena_new();
-	const struct call_settings largest = { 86400000,
-		{ true, 10, 3600000, 3600000, 86400000, ~0u, false },
-		{ true, 0.123456, 99999.123456 }, 1000000,
-		value_nest(arena, STR("a"), value_string_c(arena_printf(arena, "%*s",
-		    CALL_CUSTOM_BYTES_MAX - (int)strlen("{\"a\":\"\"}"), ""))) };
-	struct regent_call_settings settings;
-	struct regent_circuit *circuit;
-	struct buf json = { 0 };
-	struct shm_env env;
-
-	UNUSED(state);
-	value_to_json(call_settings_value(arena, &largest, CALL_NORMALIZED), JSON_COMPACT, &json);
-	shm_env_init(&env, "");
-	env.entry.settings = buf_str(&json);
-	shm_env_publish(&env, CIRCUIT_CLOSED, 1);
-	circuit = shm_env_open(&env, "payments");
-	regent_circuit_get_settings(circuit, &settings);
-	assert_int_equal(settings.max_retries, 10);
-	assert_int_equal(settings.timeout_ms, largest.timeout_ms);
-	regent_circuit_close(circuit);
-	shm_env_fini(&env);
-	buf_fini(&json);
-	arena_free(arena);
-}
-
 /* -- Guarded calls -- */
 
 /* Applies one operation of the test vectors, and returns true if it admitted a call. */
@@ -257,8 +76,7 @@ apply_vector(struct client_breaker *breaker, const char *op, int64_t now_ms,
 	return false;
 }
 
-static void
-local_breaker_passes_the_test_vectors(void **state)
+TEST(local_breaker_passes_the_test_vectors)
 {
 	static const char *const names[] = { "unknown", "closed", "open", "half_open" };
 	const char *top = getenv("srcdir");
@@ -268,7 +86,6 @@ local_breaker_passes_the_test_vectors(void **state)
 	unsigned steps = 0;
 	FILE *file;
 
-	UNUSED(state);
 	buf_printf(&path, "%s/tests/clients/local_breaker.txt", top == NULL ? "." : top);
 	file = fopen(buf_cstr(&path), "r");
 	buf_fini(&path);
@@ -319,13 +136,11 @@ make_calls(struct regent_circuit *circuit, const struct regent_call_options *opt
 	return metrics;
 }
 
-static void
-lost_agent_leaves_a_breaker_unless_in_observe_mode(void **state)
+TEST(lost_agent_leaves_a_breaker_unless_in_observe_mode)
 {
 	struct regent_circuit *circuit;
 	struct shm_env env;
 
-	UNUSED(state);
 	shm_env_init(&env, "");
 	circuit = shm_env_open(&env, "payments");
 	circuit->clock = stopped_clock;
@@ -341,15 +156,13 @@ lost_agent_leaves_a_breaker_unless_in_observe_mode(void **state)
 	shm_env_fini(&env);
 }
 
-static void
-deleting_the_table_of_a_stopped_agent_lifts_an_override(void **state)
+TEST(deleting_the_table_of_a_stopped_agent_lifts_an_override)
 {
 	struct regent_circuit_decision decision;
 	struct regent_circuit *circuit;
 	char path[CIRCUIT_PATH_MAX];
 	struct shm_env env;
 
-	UNUSED(state);
 	shm_env_init(&env, "");
 	env.entry.mode = REGENT_CIRCUIT_FORCED_OPEN;
 	env.entry.until_ns = INT64_MAX;
@@ -367,46 +180,18 @@ deleting_the_table_of_a_stopped_agent_lifts_an_override(void **state)
 	shm_env_fini(&env);
 }
 
-static void
-agent_can_turn_off_the_default_retries(void **state)
+TEST(agent_can_turn_off_the_default_retries)
 {
 	const struct regent_call_options options = { .retry = REGENT_RETRY_SAFE,
 		.defaults.retries = 1 };
 	struct regent_circuit *circuit;
 	struct shm_env env;
 
-	UNUSED(state);
 	shm_env_init(&env, "");
 	circuit = shm_env_open(&env, "payments");
 	assert_int_equal(make_calls(circuit, &options, REGENT_RESULT_ERROR, 1).retries, 1);
 	env.entry.settings = STR("{\"retries\":{\"max\":0}}");
 	shm_env_publish(&env, CIRCUIT_CLOSED, 1);
-	assert_int_equal(make_calls(circuit, &options, REGENT_RESULT_ERROR, 1).retries, 1);
-	regent_circuit_close(circuit);
-	shm_env_fini(&env);
-}
-
-static void
-limit_under_overload_stops_retries_and_lapses_with_the_agent(void **state)
-{
-	const struct regent_call_options options = { .retry = REGENT_RETRY_SAFE,
-		.defaults = { .retries = 1, .max_concurrency = 3 } };
-	struct regent_circuit *circuit;
-	struct shm_env env;
-
-	UNUSED(state);
-	shm_env_init(&env, "");
-	circuit = shm_env_open(&env, "payments");
-	for (env.entry.limit = 2; env.entry.limit <= 4; env.entry.limit += 2) {
-		shm_env_publish(&env, CIRCUIT_CLOSED, 1);
-		circuit_table_heartbeat(env.table, clock_mono_ns() + 3600 * NS_PER_S);
-		/* The lower of the two limits applies. */
-		circuit->calls.metrics.in_flight = MIN(env.entry.limit, 3u);
-		assert_int_equal(make_calls(circuit, &options, REGENT_RESULT_OK, 1).successes, 0);
-	}
-	circuit->calls.metrics.in_flight = 0;
-	assert_int_equal(make_calls(circuit, &options, REGENT_RESULT_ERROR, 1).retries, 0);
-	circuit_table_heartbeat(env.table, clock_mono_ns() - 10 * NS_PER_S);
 	assert_int_equal(make_calls(circuit, &options, REGENT_RESULT_ERROR, 1).retries, 1);
 	regent_circuit_close(circuit);
 	shm_env_fini(&env);
@@ -431,8 +216,7 @@ nest_late_call(void *arg, struct regent_attempt *attempt)
 	return regent_circuit_call(arg, NULL, succeed_late, NULL, &decision);
 }
 
-static void
-late_result_is_returned_and_counts_as_one_failure(void **state)
+TEST(late_result_is_returned_and_counts_as_one_failure)
 {
 	struct regent_call_options options = { .retry = REGENT_RETRY_SAFE,
 		.defaults = { .timeout_ms = 1, .retries = 2 } };
@@ -440,7 +224,6 @@ late_result_is_returned_and_counts_as_one_failure(void **state)
 	struct regent_circuit_metrics metrics;
 	struct regent_circuit *circuit;
 
-	UNUSED(state);
 	assert_int_equal(regent_circuit_open_local(NULL, NULL, &circuit), 0);
 	assert_int_equal(regent_circuit_call(circuit, &options, nest_late_call, circuit,
 	    &decision), REGENT_RESULT_OK);
@@ -486,14 +269,12 @@ call_and_force(void *circuit)
 	return NULL;
 }
 
-static void
-listener_gets_changes_in_order_from_many_threads(void **state)
+TEST(listener_gets_changes_in_order_from_many_threads)
 {
 	struct listener listener = { .state = REGENT_CIRCUIT_CLOSED };
 	struct regent_circuit_metrics metrics;
 	pthread_t threads[THREADS];
 
-	UNUSED(state);
 	assert_int_equal(regent_circuit_open_local(stopped_clock, NULL, &listener.circuit), 0);
 	regent_circuit_on_state_change(listener.circuit, listen_and_reenter, &listener);
 	for (size_t i = 0; i < THREADS; i++)
@@ -510,26 +291,191 @@ listener_gets_changes_in_order_from_many_threads(void **state)
 	regent_circuit_close(listener.circuit);
 }
 
-int
-main(void)
+TEST(limit_under_overload_stops_retries_and_lapses_with_the_agent)
 {
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(local_breaker_passes_the_test_vectors),
-		cmocka_unit_test(lost_agent_leaves_a_breaker_unless_in_observe_mode),
-		cmocka_unit_test(deleting_the_table_of_a_stopped_agent_lifts_an_override),
-		cmocka_unit_test(agent_can_turn_off_the_default_retries),
-		cmocka_unit_test(late_result_is_returned_and_counts_as_one_failure),
-		cmocka_unit_test(listener_gets_changes_in_order_from_many_threads),
-		cmocka_unit_test(limit_under_overload_stops_retries_and_lapses_with_the_agent),
-		cmocka_unit_test(largest_settings_fit_into_shared_memory),
-		cmocka_unit_test(retry_budget_has_a_minimum_and_expires),
-		cmocka_unit_test(latencies_have_the_buckets_of_histograms),
-		cmocka_unit_test(handle_works_after_fork),
-		cmocka_unit_test(errno_is_preserved),
-		cmocka_unit_test(names_and_directories_have_limits),
-		cmocka_unit_test(responses_are_parsed_strictly),
-		cmocka_unit_test(a_long_reason_is_cut_between_characters),
-	};
+	const struct regent_call_options options = { .retry = REGENT_RETRY_SAFE,
+		.defaults = { .retries = 1, .max_concurrency = 3 } };
+	struct regent_circuit *circuit;
+	struct shm_env env;
 
-	return cmocka_run_group_tests(tests, NULL, NULL);
+	shm_env_init(&env, "");
+	circuit = shm_env_open(&env, "payments");
+	for (env.entry.limit = 2; env.entry.limit <= 4; env.entry.limit += 2) {
+		shm_env_publish(&env, CIRCUIT_CLOSED, 1);
+		circuit_table_heartbeat(env.table, clock_mono_ns() + 3600 * NS_PER_S);
+		/* The lower of the two limits applies. */
+		circuit->calls.metrics.in_flight = MIN(env.entry.limit, 3u);
+		assert_int_equal(make_calls(circuit, &options, REGENT_RESULT_OK, 1).successes, 0);
+	}
+	circuit->calls.metrics.in_flight = 0;
+	assert_int_equal(make_calls(circuit, &options, REGENT_RESULT_ERROR, 1).retries, 0);
+	circuit_table_heartbeat(env.table, clock_mono_ns() - 10 * NS_PER_S);
+	assert_int_equal(make_calls(circuit, &options, REGENT_RESULT_ERROR, 1).retries, 1);
+	regent_circuit_close(circuit);
+	shm_env_fini(&env);
+}
+
+TEST(largest_settings_fit_into_shared_memory)
+{
+	struct arena *arena = arena_new();
+	const struct call_settings largest = { 86400000,
+		{ true, 10, 3600000, 3600000, 86400000, ~0u, false },
+		{ true, 0.123456, 99999.123456 }, 1000000,
+		value_nest(arena, STR("a"), value_string_c(arena_printf(arena, "%*s",
+		    CALL_CUSTOM_BYTES_MAX - (int)strlen("{\"a\":\"\"}"), ""))) };
+	struct regent_call_settings settings;
+	struct regent_circuit *circuit;
+	struct buf json = { 0 };
+	struct shm_env env;
+
+	value_to_json(call_settings_value(arena, &largest, CALL_NORMALIZED), JSON_COMPACT, &json);
+	shm_env_init(&env, "");
+	env.entry.settings = buf_str(&json);
+	shm_env_publish(&env, CIRCUIT_CLOSED, 1);
+	circuit = shm_env_open(&env, "payments");
+	regent_circuit_get_settings(circuit, &settings);
+	assert_int_equal(settings.max_retries, 10);
+	assert_int_equal(settings.timeout_ms, largest.timeout_ms);
+	regent_circuit_close(circuit);
+	shm_env_fini(&env);
+	buf_fini(&json);
+	arena_free(arena);
+}
+
+TEST(retry_budget_has_a_minimum_and_expires)
+{
+	const struct regent_call_settings s = { .budget_ratio = 0.1, .budget_min_per_second = 0.5 };
+	static const struct {
+		int at_s, requests, retries;
+	} steps[] = { { 100, 1, 5 }, { 105, 199, 15 }, { 110, 0, 0 }, { 116, 0, 5 } };
+	struct retry_budget budget = { 0 };
+
+	for (size_t i = 0; i < ARRAY_LEN(steps); i++) {
+		int64_t now_ns = steps[i].at_s * NS_PER_S;
+
+		for (int k = 0; k < steps[i].requests; k++)
+			retry_budget_deposit(&budget, now_ns);
+		for (int k = 0; k < steps[i].retries; k++)
+			assert_true(retry_budget_withdraw(&budget, &s, now_ns));
+		assert_false(retry_budget_withdraw(&budget, &s, now_ns));
+	}
+}
+
+TEST(latencies_have_the_buckets_of_histograms)
+{
+	struct rng rng;
+	unsigned i, near = 0;
+
+	rng_seed(&rng, 1);
+	for (i = 0; i < 300000; i++) {
+		double ns = floor(exp2(rng_double(&rng) * 46));
+		unsigned got = latency_bucket((uint64_t)ns);
+
+		if (got == bucket_of(ns / 1000))
+			continue;
+		/* Allow a mismatch within 2 ppm of a bucket boundary. */
+		near++;
+		assert_true(got == bucket_of(ns / 1000 * (1 - 2e-6)) ||
+		    got == bucket_of(ns / 1000 * (1 + 2e-6)));
+	}
+	assert_true(near < 100);
+	assert_int_equal(latency_bucket(0), 0);
+	assert_int_equal(latency_bucket(1000), 0);
+	assert_int_equal(latency_bucket(2000), 31); /* Upper bounds are inclusive. */
+	assert_int_equal(latency_bucket(2001), 32);
+	assert_int_equal(latency_bucket(UINT64_MAX), RING_LATENCIES - 1);
+}
+
+TEST(handle_works_after_fork)
+{
+	struct regent_circuit_decision result;
+	struct regent_circuit *circuit;
+	struct shm_env env;
+	int status;
+	pid_t pid;
+
+	shm_env_init(&env, "");
+	circuit = shm_env_open(&env, "payments");
+	fflush(stdout);
+	pid = fork();
+	assert_true(pid >= 0);
+	if (pid == 0)
+		_exit(!regent_circuit_check(circuit, &result) ||
+		    !regent_circuit_report(circuit, &result, 0, 1));
+	assert_true(regent_circuit_check(circuit, &result));
+	assert_true(regent_circuit_report(circuit, &result, 0, 1));
+	assert_int_equal(waitpid(pid, &status, 0), pid);
+	assert_int_equal(status, 0);
+	assert_true(shm_env_drain(&env));
+	assert_int_equal(env.calls, 2);
+	regent_circuit_close(circuit);
+	shm_env_fini(&env);
+}
+
+TEST(errno_is_preserved)
+{
+	struct regent_circuit_decision result;
+	struct regent_circuit *circuit;
+	unsigned i;
+
+	assert_int_equal(regent_circuit_open("/tmp/regent-no-such", "x",
+	    &circuit), 0);
+	errno = EDOM;
+	for (i = 0; i < 1000; i++)
+		assert_true(regent_circuit_check(circuit, &result));
+	usleep(1100000); /* Wait until a refresh is due. */
+	errno = EDOM;
+	assert_true(regent_circuit_check(circuit, &result));
+	assert_int_equal(errno, EDOM);
+	regent_circuit_close(circuit);
+}
+
+TEST(names_and_directories_have_limits)
+{
+	struct regent_circuit *circuit;
+	char text[2000];
+
+	memset(text, 'x', sizeof(text));
+	text[REGENT_CIRCUIT_NAME_MAX + 1] = '\0';
+	assert_int_equal(regent_circuit_open("/tmp", text, &circuit), EINVAL);
+	text[REGENT_CIRCUIT_NAME_MAX] = '\0';
+	assert_int_equal(regent_circuit_open("/tmp", text, &circuit), 0);
+	regent_circuit_close(circuit);
+	memset(text, 'x', sizeof(text) - 1);
+	text[sizeof(text) - 1] = '\0';
+	assert_int_equal(regent_circuit_open(text, "x", &circuit),
+	    ENAMETOOLONG);
+}
+
+TEST(responses_are_parsed_strictly)
+{
+	size_t i;
+
+	for (i = 0; i < ARRAY_LEN(responses); i++) {
+		struct check_response result = { 0 };
+
+		if (check_response_parse(str_from_c(responses[i].text), &result) !=
+		    responses[i].ok)
+			fail_msg("%s", responses[i].text);
+		assert_int_equal(result.allow, responses[i].allow);
+		assert_string_equal(result.reason, responses[i].reason);
+		assert_int_equal(result.retry_after_ms,
+		    responses[i].retry_after_ms);
+	}
+}
+
+TEST(a_long_reason_is_cut_between_characters)
+{
+	struct buf text = { 0 };
+	struct check_response result;
+	unsigned i;
+
+	buf_add_c(&text, "{\"allow\":false,\"reason\":\"x");
+	for (i = 0; i < 100; i++)
+		buf_add_c(&text, "\303\251");
+	buf_add_c(&text, "y\"}");
+	assert_true(check_response_parse(buf_str(&text), &result));
+	assert_int_equal(strlen(result.reason), 127);
+	assert_true(utf8_valid(str_from_c(result.reason)));
+	buf_fini(&text);
 }

@@ -133,13 +133,11 @@ check_request(struct fake *fake, uint32_t timeout_us)
 	"application/json\r\nContent-Length: " length "\r\n\r\n" body
 #define ALLOW HTTP("14", "{\"allow\":true}")
 
-static void
-the_policy_may_allow_what_the_table_denies(void **state)
+TEST(the_policy_may_allow_what_the_table_denies)
 {
 	struct regent_circuit_decision decision;
 	struct fake fake;
 
-	UNUSED(state);
 	begin(&fake, ALLOW);
 	decision = check_request(&fake, LONG_US);
 	assert_true(decision.allow);
@@ -158,13 +156,11 @@ the_policy_may_allow_what_the_table_denies(void **state)
 	end(&fake);
 }
 
-static void
-a_denial_has_the_policys_reason(void **state)
+TEST(a_denial_has_the_policys_reason)
 {
 	struct regent_circuit_decision decision;
 	struct fake fake;
 
-	UNUSED(state);
 	begin(&fake, HTTP("62", "{\"allow\":false,\"reason\":"
 	    "\"for admins only\",\"retry_after_ms\":77}"));
 	decision = check_request(&fake, LONG_US);
@@ -177,13 +173,11 @@ a_denial_has_the_policys_reason(void **state)
 }
 
 /* The agent has permits that are not assigned to this user. */
-static void
-the_agent_may_let_a_probe_through(void **state)
+TEST(the_agent_may_let_a_probe_through)
 {
 	struct regent_circuit_decision decision;
 	struct fake fake;
 
-	UNUSED(state);
 	begin(&fake, HTTP("33", "{\"allow\":true,\"reason\":\"a probe\"}"));
 	shm_env_publish(&fake.env, HALF_OPEN, 2);
 	decision = check_request(&fake, LONG_US);
@@ -198,12 +192,10 @@ the_agent_may_let_a_probe_through(void **state)
 	end(&fake);
 }
 
-static void
-closed_circuit_sends_no_request(void **state)
+TEST(closed_circuit_sends_no_request)
 {
 	struct fake fake;
 
-	UNUSED(state);
 	begin(&fake, ALLOW);
 	shm_env_publish(&fake.env, 0, 1);
 	assert_true(check_request(&fake, LONG_US).allow);
@@ -211,13 +203,11 @@ closed_circuit_sends_no_request(void **state)
 	end(&fake);
 }
 
-static void
-connections_are_reused(void **state)
+TEST(connections_are_reused)
 {
 	struct fake fake;
 	unsigned i;
 
-	UNUSED(state);
 	begin(&fake, ALLOW);
 	for (i = 0; i < 50; i++)
 		assert_true(check_request(&fake, LONG_US).allow);
@@ -227,13 +217,11 @@ connections_are_reused(void **state)
 }
 
 /* The agent may close idle connections or restart. */
-static void
-a_connection_that_was_closed_is_opened_again(void **state)
+TEST(a_connection_that_was_closed_is_opened_again)
 {
 	struct fake fake;
 	unsigned i;
 
-	UNUSED(state);
 	begin(&fake, ALLOW);
 	fake.hang_up = true;
 	for (i = 0; i < 20; i++)
@@ -242,14 +230,12 @@ a_connection_that_was_closed_is_opened_again(void **state)
 	end(&fake);
 }
 
-static void
-a_child_has_its_own_connections(void **state)
+TEST(a_child_has_its_own_connections)
 {
 	struct fake fake;
 	int status;
 	pid_t pid;
 
-	UNUSED(state);
 	begin(&fake, ALLOW);
 	assert_true(check_request(&fake, LONG_US).allow);
 	fflush(stdout);
@@ -268,14 +254,12 @@ a_child_has_its_own_connections(void **state)
 }
 
 /* Sends the maximum request size to an agent that reads in small chunks. */
-static void
-a_long_request_arrives_whole(void **state)
+TEST(a_long_request_arrives_whole)
 {
 	char request[REGENT_CIRCUIT_REQUEST_MAX + 1];
 	struct regent_circuit_decision decision;
 	struct fake fake;
 
-	UNUSED(state);
 	begin(&fake, ALLOW);
 	memset(request, ' ', sizeof(request));
 	request[0] = '1';
@@ -289,14 +273,12 @@ a_long_request_arrives_whole(void **state)
 	end(&fake);
 }
 
-static void
-timeout_keeps_the_denial(void **state)
+TEST(timeout_keeps_the_denial)
 {
 	struct regent_circuit_decision decision;
 	struct fake fake;
 	int64_t begin_ns;
 
-	UNUSED(state);
 	begin(&fake, NULL);
 	begin_ns = clock_mono_ns();
 	decision = check_request(&fake, 2000);
@@ -318,13 +300,11 @@ static const char *const invalid_responses[] = {
 	HTTP("15", "{\"allow\":truly}"),
 };
 
-static void
-invalid_response_keeps_the_denial(void **state)
+TEST(invalid_response_keeps_the_denial)
 {
 	struct fake fake;
 	size_t i;
 
-	UNUSED(state);
 	begin(&fake, "");
 	fake.hang_up = true;
 	for (i = 0; i < ARRAY_LEN(invalid_responses); i++) {
@@ -334,14 +314,12 @@ invalid_response_keeps_the_denial(void **state)
 	end(&fake);
 }
 
-static void
-missing_socket_keeps_the_denial(void **state)
+TEST(missing_socket_keeps_the_denial)
 {
 	struct regent_circuit_decision decision;
 	struct regent_circuit *circuit;
 	struct shm_env env;
 
-	UNUSED(state);
 	shm_env_init(&env, "");
 	shm_env_publish(&env, OPEN, 1);
 	circuit = shm_env_open(&env, "payments");
@@ -360,20 +338,6 @@ missing_socket_keeps_the_denial(void **state)
 int
 main(void)
 {
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(the_policy_may_allow_what_the_table_denies),
-		cmocka_unit_test(a_denial_has_the_policys_reason),
-		cmocka_unit_test(the_agent_may_let_a_probe_through),
-		cmocka_unit_test(closed_circuit_sends_no_request),
-		cmocka_unit_test(connections_are_reused),
-		cmocka_unit_test(a_connection_that_was_closed_is_opened_again),
-		cmocka_unit_test(a_child_has_its_own_connections),
-		cmocka_unit_test(a_long_request_arrives_whole),
-		cmocka_unit_test(timeout_keeps_the_denial),
-		cmocka_unit_test(invalid_response_keeps_the_denial),
-		cmocka_unit_test(missing_socket_keeps_the_denial),
-	};
-
 	IGNORE_RESULT(signal(SIGPIPE, SIG_IGN));
-	return cmocka_run_group_tests(tests, NULL, NULL);
+	return harness_run();
 }

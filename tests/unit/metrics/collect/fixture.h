@@ -1,15 +1,10 @@
 /* Test fixture: a collector sink that records all updates, outcomes and metrics. */
 #pragma once
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
 
-#include <cmocka.h>
-
 #include "metrics/collect/internal.h"
+#include "unit/harness.h"
 
 enum { RECORDER_NAMES_MAX = 32, RECORDER_METRICS_MAX = 64 };
 

@@ -78,8 +78,7 @@ wait_requests(struct fixture *f, uint64_t n)
 	assert_int_equal(recorder_get(&f->recorder, "a")->sums.requests, n);
 }
 
-static void
-statsd_listens_on_udp_and_unix_sockets(void **state)
+TEST(statsd_listens_on_udp_and_unix_sockets)
 {
 	struct fixture *f = fixture_new();
 	struct sockaddr_in udp = { .sin_family = AF_INET,
@@ -89,7 +88,6 @@ statsd_listens_on_udp_and_unix_sockets(void **state)
 	int fd_udp = socket(AF_INET, SOCK_DGRAM, 0);
 	int fd_local = socket(AF_UNIX, SOCK_DGRAM, 0), i;
 
-	UNUSED(state);
 	if (try_open(f, arena_printf(f->arena,
 	    "statsd: {address: '127.0.0.1:0', socket: '%s/statsd', rules: "
 	    "[{match: '*.ok', target: $1, signal: requests}]}", f->dir),
@@ -112,8 +110,7 @@ statsd_listens_on_udp_and_unix_sockets(void **state)
 	fixture_free(f);
 }
 
-static void
-stale_socket_file_is_replaced_and_removed(void **state)
+TEST(stale_socket_file_is_replaced_and_removed)
 {
 	struct fixture *f = fixture_new();
 	const char *path = arena_printf(f->arena, "%s/statsd", f->dir);
@@ -123,7 +120,6 @@ stale_socket_file_is_replaced_and_removed(void **state)
 	int fd = socket(AF_UNIX, SOCK_DGRAM, 0);
 	struct diag diag = { 0 };
 
-	UNUSED(state);
 	/* A killed process leaves its socket file behind. */
 	IGNORE_RESULT(snprintf(local.sun_path, sizeof(local.sun_path), "%s", path));
 	assert_int_equal(bind(fd, (struct sockaddr *)&local, sizeof(local)), 0);
@@ -138,8 +134,7 @@ stale_socket_file_is_replaced_and_removed(void **state)
 	fixture_free(f);
 }
 
-static void
-invalid_config_is_rejected(void **state)
+TEST(invalid_config_is_rejected)
 {
 	static const struct {
 		const char *yaml, *text;
@@ -160,7 +155,6 @@ invalid_config_is_rejected(void **state)
 	struct fixture *f = fixture_new();
 	size_t i;
 
-	UNUSED(state);
 	for (i = 0; i < ARRAY_LEN(cases); i++) {
 		struct diag diag = { 0 };
 
@@ -172,8 +166,7 @@ invalid_config_is_rejected(void **state)
 }
 
 /* The documented example must be valid. */
-static void
-example_config_is_valid(void **state)
+TEST(example_config_is_valid)
 {
 	struct fixture *f = fixture_new();
 	struct buf yaml = { 0 };
@@ -181,7 +174,6 @@ example_config_is_valid(void **state)
 	struct diag diag = { 0 };
 	bool start = true;
 
-	UNUSED(state);
 	for (c = collectors_example; *c != '\0'; c++) {
 		if (strncmp(c, "/run/regent-agent/", 18) == 0) {
 			buf_printf(&yaml, "%s/", f->dir);
@@ -200,13 +192,11 @@ example_config_is_valid(void **state)
 	fixture_free(f);
 }
 
-static void
-empty_config_is_valid(void **state)
+TEST(empty_config_is_valid)
 {
 	struct fixture *f = fixture_new();
 	struct diag diag = { 0 };
 
-	UNUSED(state);
 	assert_int_equal(collector_set_open(&f->loop, VALUE_UNDEF, false,
 	    &f->recorder.owner, &f->collectors, &diag), OK);
 	assert_int_equal(collector_set_statsd_port(f->collectors), 0);
@@ -215,8 +205,7 @@ empty_config_is_valid(void **state)
 
 /* On any machine, back-to-back requests use all of the time and so exceed their
  * 50% share. */
-static void
-continuous_pushes_are_throttled(void **state)
+TEST(continuous_pushes_are_throttled)
 {
 	struct fixture *f = fixture_new();
 	char *text = mem_alloc(1 << 20);
@@ -225,7 +214,6 @@ continuous_pushes_are_throttled(void **state)
 	struct diag diag = { 0 };
 	enum err e;
 
-	UNUSED(state);
 	assert_int_equal(try_open(f, "otlp: {rules: [{match: m, target: t, "
 	    "signal: requests}]}", &diag), OK);
 	memset(text, ' ', 1 << 20);
@@ -248,20 +236,4 @@ continuous_pushes_are_throttled(void **state)
 	    ERR_NOTFOUND);
 	mem_free(text);
 	fixture_free(f);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(statsd_listens_on_udp_and_unix_sockets),
-		cmocka_unit_test(
-		    stale_socket_file_is_replaced_and_removed),
-		cmocka_unit_test(invalid_config_is_rejected),
-		cmocka_unit_test(example_config_is_valid),
-		cmocka_unit_test(empty_config_is_valid),
-		cmocka_unit_test(continuous_pushes_are_throttled),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -47,10 +47,8 @@ check(const char *text, const char *expected)
 	arena_free(arena);
 }
 
-static void
-the_text_format_is_read(void **state)
+TEST(the_text_format_is_read)
 {
-	UNUSED(state);
 	check("# HELP http_requests_total The total number.\n"
 	    "# TYPE http_requests_total counter\n"
 	    "http_requests_total{method=\"post\",code=\"200\"} 1027 "
@@ -71,10 +69,8 @@ the_text_format_is_read(void **state)
 	    "gauge t t{} 1000\ngauge t t{} -0.5\ngauge t t{a=b} 7\n");
 }
 
-static void
-suffixed_samples_belong_to_their_family(void **state)
+TEST(suffixed_samples_belong_to_their_family)
 {
-	UNUSED(state);
 	check("# TYPE d histogram\nd_bucket{le=\"0.5\"} 1\nd_bucket{le=\"+Inf\"}"
 	    " 2\nd_sum 1.5\nd_count 2\n# TYPE r counter\nr_total 5 # {t=\"x\"} "
 	    "0.7 1\nr_created 1.5\nrx 1\n# TYPE s summary\n"
@@ -85,16 +81,13 @@ suffixed_samples_belong_to_their_family(void **state)
 	    "untyped rx rx{} 1\nother s s{quantile=0.5} nan\n");
 }
 
-static void
-label_values_are_unescaped(void **state)
+TEST(label_values_are_unescaped)
 {
-	UNUSED(state);
 	check("m{path=\"C:\\\\DIR\\\\FILE.TXT\",e=\"a \\\"b\\\"\\n,}\"} 1\n",
 	    "untyped m m{path=C:\\DIR\\FILE.TXT,e=a \"b\"\n,}} 1\n");
 }
 
-static void
-malformed_line_is_skipped(void **state)
+TEST(malformed_line_is_skipped)
 {
 	static const char *const bad[] = { "m", "m{", "m{a", "m{a=", "m{a=b} 1",
 		"m{a=\"b} 1", "m{a=\"b\" c=\"d\"} 1", "m{=\"b\"} 1", "m x",
@@ -104,7 +97,6 @@ malformed_line_is_skipped(void **state)
 	char text[64];
 	size_t i;
 
-	UNUSED(state);
 	for (i = 0; i < ARRAY_LEN(bad); i++) {
 		IGNORE_RESULT(snprintf(text, sizeof(text), "%s\nok 1\n", bad[i]));
 		check(text, "bad\nuntyped ok ok{} 1\n");
@@ -113,14 +105,12 @@ malformed_line_is_skipped(void **state)
 	arena_free(arena);
 }
 
-static void
-the_series_is_the_name_and_labels_as_written(void **state)
+TEST(the_series_is_the_name_and_labels_as_written)
 {
 	struct exposition_parser *parser =
 	    exposition_new(STR("m{a=\"b\"} 1\nn 2 3\n"));
 	struct exposition_sample s;
 
-	UNUSED(state);
 	assert_int_equal(exposition_next(parser, &s), EXPOSE_SAMPLE);
 	assert_true(str_eq_c(s.series, "m{a=\"b\"}"));
 	assert_int_equal(exposition_next(parser, &s), EXPOSE_SAMPLE);
@@ -129,14 +119,12 @@ the_series_is_the_name_and_labels_as_written(void **state)
 	exposition_free(parser);
 }
 
-static void
-labels_and_lines_have_limits(void **state)
+TEST(labels_and_lines_have_limits)
 {
 	struct buf text = { 0 };
 	struct arena *arena = arena_new();
 	size_t i;
 
-	UNUSED(state);
 	buf_add_c(&text, "m{");
 	for (i = 0; i <= EXPOSE_LABELS_MAX; i++)
 		buf_printf(&text, "l%zu=\"\",", i);
@@ -150,10 +138,8 @@ labels_and_lines_have_limits(void **state)
 	buf_fini(&text);
 }
 
-static void
-text_without_eof_is_incomplete(void **state)
+TEST(text_without_eof_is_incomplete)
 {
-	UNUSED(state);
 	assert_true(exposition_is_complete(STR("a 1\n# EOF\n")));
 	assert_true(exposition_is_complete(STR("a 1\n# EOF")));
 	assert_true(exposition_is_complete(STR("# EOF\n")));
@@ -161,20 +147,4 @@ text_without_eof_is_incomplete(void **state)
 	assert_false(exposition_is_complete(STR("a 1\n# EO")));
 	assert_false(exposition_is_complete(STR("a 1 # EOF\n")));
 	assert_false(exposition_is_complete(STR("")));
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(the_text_format_is_read),
-		cmocka_unit_test(suffixed_samples_belong_to_their_family),
-		cmocka_unit_test(label_values_are_unescaped),
-		cmocka_unit_test(malformed_line_is_skipped),
-		cmocka_unit_test(the_series_is_the_name_and_labels_as_written),
-		cmocka_unit_test(labels_and_lines_have_limits),
-		cmocka_unit_test(text_without_eof_is_incomplete),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

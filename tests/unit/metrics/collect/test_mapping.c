@@ -43,13 +43,11 @@ mapped_name(struct fixture *f, const char *name, const struct sample_label *labe
 	    &f->to) ? buf_cstr(&f->to) : NULL;
 }
 
-static void
-star_does_not_match_a_dot(void **state)
+TEST(star_does_not_match_a_dot)
 {
 	struct fixture *f = fixture_new("[{match: 'shop.*.calls.*', "
 	    "target: '$2-of-$1', signal: requests}]");
 
-	UNUSED(state);
 	assert_string_equal(mapped_name(f, "shop.eu.calls.web", NULL, 0),
 	    "web-of-eu");
 	assert_string_equal(mapped_name(f, "shop..calls.a", NULL, 0), "a-of-");
@@ -60,13 +58,11 @@ star_does_not_match_a_dot(void **state)
 	fixture_free(f);
 }
 
-static void
-star_backtracks_until_the_rest_matches(void **state)
+TEST(star_backtracks_until_the_rest_matches)
 {
 	struct fixture *f = fixture_new("[{match: '*ab*ab', target: '$1,$2', "
 	    "signal: requests}]");
 
-	UNUSED(state);
 	assert_string_equal(mapped_name(f, "abab", NULL, 0), ",");
 	assert_string_equal(mapped_name(f, "xabyabzab", NULL, 0), "x,yabz");
 	assert_null(mapped_name(f, "xab", NULL, 0));
@@ -74,8 +70,7 @@ star_backtracks_until_the_rest_matches(void **state)
 	fixture_free(f);
 }
 
-static void
-tags_are_matched_and_expanded(void **state)
+TEST(tags_are_matched_and_expanded)
 {
 	struct fixture *f = fixture_new("[{match: calls, tags: {code: '5*', "
 	    "zone: '*'}, circuit: 'pay-${zone}$$', signal: errors}]");
@@ -84,7 +79,6 @@ tags_are_matched_and_expanded(void **state)
 		{ STR("x"), STR("") },
 	};
 
-	UNUSED(state);
 	assert_string_equal(mapped_name(f, "calls", labels, 3), "pay-a.b$");
 	assert_null(mapped_name(f, "calls", labels, 1));
 	labels[1].value = STR("404");
@@ -92,15 +86,13 @@ tags_are_matched_and_expanded(void **state)
 	fixture_free(f);
 }
 
-static void
-invalid_template_does_not_match(void **state)
+TEST(invalid_template_does_not_match)
 {
 	static const char *const targets[] = { "$2", "${none}", "$", "${", "$x",
 		"$1$1" };
 	char yaml[128], name[COLLECTOR_NAME_MAX + 8] = "m.";
 	size_t i;
 
-	UNUSED(state);
 	memset(name + 2, 'x', COLLECTOR_NAME_MAX);
 	for (i = 0; i < ARRAY_LEN(targets); i++) {
 		struct fixture *f;
@@ -114,15 +106,13 @@ invalid_template_does_not_match(void **state)
 	}
 }
 
-static void
-fractional_counts_carry_over(void **state)
+TEST(fractional_counts_carry_over)
 {
 	struct fixture *f = fixture_new("[{match: m, target: t, "
 	    "signal: failures}]");
 	uint64_t requests = 0, errors = 0;
 	size_t i;
 
-	UNUSED(state);
 	for (i = 0; i < 10; i++) {
 		assert_true(update_from_count(&f->rules.items[0], 0.75,
 		    STR("t"), &f->builder));
@@ -134,8 +124,7 @@ fractional_counts_carry_over(void **state)
 	fixture_free(f);
 }
 
-static void
-invalid_numbers_are_rejected(void **state)
+TEST(invalid_numbers_are_rejected)
 {
 	static const double bad[] = { NAN, INFINITY, -INFINITY, -1, 1e300 };
 	struct fixture *f = fixture_new("[{match: m, target: t, signal: "
@@ -143,7 +132,6 @@ invalid_numbers_are_rejected(void **state)
 	    "target: t, signal: cpu}]");
 	size_t i;
 
-	UNUSED(state);
 	for (i = 0; i < ARRAY_LEN(bad); i++) {
 		assert_false(update_from_count(&f->rules.items[0], bad[i],
 		    STR("t"), &f->builder));
@@ -158,14 +146,12 @@ invalid_numbers_are_rejected(void **state)
 	fixture_free(f);
 }
 
-static void
-duration_goes_to_its_bucket(void **state)
+TEST(duration_goes_to_its_bucket)
 {
 	struct fixture *f = fixture_new("[{match: m, target: t, "
 	    "signal: calls, unit: s, slow_call_duration: 200ms}]");
 	const struct metric_update *update = &f->builder.update;
 
-	UNUSED(state);
 	assert_true(update_from_duration(&f->rules.items[0], 0.25, 4, STR("t"),
 	    &f->builder));
 	assert_int_equal(update->n_latency, 1);
@@ -179,9 +165,26 @@ duration_goes_to_its_bucket(void **state)
 	fixture_free(f);
 }
 
+TEST(ignored_rules_are_reported)
+{
+	const struct exposition_sample sample = { .sample.name = STR("n"), .type = EXPOSE_GAUGE };
+	struct rule_match matches[RULE_MATCHES_MAX];
+	struct buf yaml = { 0 };
+
+	for (size_t n = 1; n <= RULE_MATCHES_MAX + 1; n++) {
+		struct fixture *f;
+
+		buf_printf(&yaml, "- {match: 'n', target: t%zu, signal: replicas}\n", n);
+		f = fixture_new(buf_cstr(&yaml));
+		rule_matches_fini(matches, rule_matches_find(&f->rules, &sample, &f->to, matches));
+		assert_int_equal(limit_was_reached(LIMIT_ID_RULE_MATCHES), n > RULE_MATCHES_MAX);
+		fixture_free(f);
+	}
+	buf_fini(&yaml);
+}
+
 /* Quantiles match Prometheus' histogram_quantile() within the bucket error. */
-static void
-ranges_give_the_quantiles_of_prometheus(void **state)
+TEST(ranges_give_the_quantiles_of_prometheus)
 {
 	static const double ends[] = { 0.1, 0.25, 0.5, 1 };
 	static const uint64_t counts[] = { 500, 300, 150, 50 };
@@ -191,7 +194,6 @@ ranges_give_the_quantiles_of_prometheus(void **state)
 	double low = 0;
 	size_t i;
 
-	UNUSED(state);
 	update_begin_histogram(&f->rules.items[0], STR("t"), &f->builder);
 	for (i = 0; i < ARRAY_LEN(ends); low = ends[i++])
 		assert_true(update_add_range(&f->rules.items[0], low,
@@ -210,8 +212,7 @@ ranges_give_the_quantiles_of_prometheus(void **state)
 	fixture_free(f);
 }
 
-static void
-invalid_rule_error_names_the_field(void **state)
+TEST(invalid_rule_error_names_the_field)
 {
 	static const struct {
 		const char *yaml, *text;
@@ -240,7 +241,6 @@ invalid_rule_error_names_the_field(void **state)
 	struct arena *arena = arena_new();
 	size_t i;
 
-	UNUSED(state);
 	for (i = 0; i < ARRAY_LEN(cases); i++) {
 		struct mapping_rules rules;
 		struct diag diag = { 0 };
@@ -251,43 +251,4 @@ invalid_rule_error_names_the_field(void **state)
 			fail_msg("%s: %s", cases[i].yaml, diag.text);
 	}
 	arena_free(arena);
-}
-
-static void
-ignored_rules_are_reported(void **state)
-{
-	const struct exposition_sample sample = { .sample.name = STR("n"), .type = EXPOSE_GAUGE };
-	struct rule_match matches[RULE_MATCHES_MAX];
-	struct buf yaml = { 0 };
-
-	UNUSED(state);
-	for (size_t n = 1; n <= RULE_MATCHES_MAX + 1; n++) {
-		struct fixture *f;
-
-		buf_printf(&yaml, "- {match: 'n', target: t%zu, signal: replicas}\n", n);
-		f = fixture_new(buf_cstr(&yaml));
-		rule_matches_fini(matches, rule_matches_find(&f->rules, &sample, &f->to, matches));
-		assert_int_equal(limit_was_reached(LIMIT_ID_RULE_MATCHES), n > RULE_MATCHES_MAX);
-		fixture_free(f);
-	}
-	buf_fini(&yaml);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(star_does_not_match_a_dot),
-		cmocka_unit_test(star_backtracks_until_the_rest_matches),
-		cmocka_unit_test(tags_are_matched_and_expanded),
-		cmocka_unit_test(invalid_template_does_not_match),
-		cmocka_unit_test(fractional_counts_carry_over),
-		cmocka_unit_test(invalid_numbers_are_rejected),
-		cmocka_unit_test(duration_goes_to_its_bucket),
-		cmocka_unit_test(ignored_rules_are_reported),
-		cmocka_unit_test(ranges_give_the_quantiles_of_prometheus),
-		cmocka_unit_test(invalid_rule_error_names_the_field),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -113,12 +113,10 @@ sums(const struct fixture *f)
 	return &recorder_get(&f->recorder, "web")->sums;
 }
 
-static void
-new_cumulative_sum_counts_from_zero(void **state)
+TEST(new_cumulative_sum_counts_from_zero)
 {
 	struct fixture *f = fixture_new(counting);
 
-	UNUSED(state);
 	/* One series predates the receiver; the other started after it. */
 	count(f, 100, 2, 200, 1000);
 	advance(f, 10);
@@ -134,12 +132,10 @@ new_cumulative_sum_counts_from_zero(void **state)
 	fixture_free(f);
 }
 
-static void
-deltas_are_added(void **state)
+TEST(deltas_are_added)
 {
 	struct fixture *f = fixture_new(counting);
 
-	UNUSED(state);
 	advance(f, 20);
 	count(f, 0, 1, 500, 20);
 	count(f, 0, 1, 500, 20); /* Duplicate. */
@@ -163,15 +159,13 @@ send_two_deltas(struct fixture *f, const char *name, const char *kind,
 	    kind, (long long)f->now_ms - 1000, value, value));
 }
 
-static void
-retried_deltas_count_once(void **state)
+TEST(retried_deltas_count_once)
 {
 	struct fixture *f = fixture_new(
 	    "- {match: calls, target: web, signal: requests}\n"
 	    "- {match: took, target: web, signal: latency}\n");
 	size_t i;
 
-	UNUSED(state);
 	advance(f, 20);
 	for (i = 0; i < 3; i++) {
 		send_two_deltas(f, "calls", "sum", "'asInt':5");
@@ -183,14 +177,12 @@ retried_deltas_count_once(void **state)
 	fixture_free(f);
 }
 
-static void
-non_monotonic_sum_is_a_gauge(void **state)
+TEST(non_monotonic_sum_is_a_gauge)
 {
 	struct fixture *f = fixture_new(
 	    "- {match: queue.*, target: web, signal: gauge, name: depth}\n");
 	const struct recorded_totals *web;
 
-	UNUSED(state);
 	send_metric(f, 9, "{'name':'queue.a','gauge':{'dataPoints':[{NOW,"
 	    "'asDouble':2.5}]}}");
 	send_metric(f, 9, "{'name':'queue.b','sum':{'aggregationTemporality':2,"
@@ -205,14 +197,12 @@ non_monotonic_sum_is_a_gauge(void **state)
 	fixture_free(f);
 }
 
-static void
-histogram_yields_latencies_and_a_count(void **state)
+TEST(histogram_yields_latencies_and_a_count)
 {
 	struct fixture *f = fixture_new(
 	    "- {match: took, target: web, signal: calls, slow_call_duration: 100ms}\n"
 	    "- {match: took_count, target: web, signal: health}\n");
 
-	UNUSED(state);
 	send_metric(f, -1, "{'name':'took','histogram':{'aggregationTemporality':2,"
 	    "'dataPoints':[{START,NOW,'count':9,'bucketCounts':['6',0,3],"
 	    "'explicitBounds':[0.1,1]}]}}");
@@ -233,15 +223,13 @@ histogram_yields_latencies_and_a_count(void **state)
 }
 
 /* A delta's key has no start time, so the two metrics collide. */
-static void
-sum_with_a_histogram_name_is_rejected(void **state)
+TEST(sum_with_a_histogram_name_is_rejected)
 {
 	struct fixture *f = fixture_new(
 	    "- {match: took, target: web, signal: latency}\n"
 	    "- {match: took, target: web, signal: requests}\n");
 	struct buf response = { 0 };
 
-	UNUSED(state);
 	advance(f, 10);
 	send_metric(f, 0, "{'name':'took','histogram':{'aggregationTemporality':1,"
 	    "'dataPoints':[{START,NOW,'count':9,'bucketCounts':[9],"
@@ -261,14 +249,12 @@ sum_with_a_histogram_name_is_rejected(void **state)
 }
 
 /* In microseconds, the OTLP bounds equal the internal ones. */
-static void
-exponential_histograms_merge_exactly(void **state)
+TEST(exponential_histograms_merge_exactly)
 {
 	struct fixture *f = fixture_new(
 	    "- {match: took, target: web, signal: latency, unit: us}\n");
 	const struct hist *latency;
 
-	UNUSED(state);
 	advance(f, 10);
 	send_metric(f, 0, "{'name':'took','exponentialHistogram':{"
 	    "'aggregationTemporality':2,'dataPoints':[{START,NOW,'count':10,"
@@ -296,8 +282,7 @@ exponential_histograms_merge_exactly(void **state)
 	fixture_free(f);
 }
 
-static void
-names_and_attributes_have_a_limit(void **state)
+TEST(names_and_attributes_have_a_limit)
 {
 	static const char *const points[] = {
 		"'sum':{'isMonotonic':true,'aggregationTemporality':1,"
@@ -311,7 +296,6 @@ names_and_attributes_have_a_limit(void **state)
 	    "- {match: 'x*', target: web, signal: latency}\n");
 	size_t i;
 
-	UNUSED(state);
 	memset(name, 'x', sizeof(name) - 1);
 	advance(f, 10);
 	for (i = 0; i < ARRAY_LEN(points); i++)
@@ -324,14 +308,12 @@ names_and_attributes_have_a_limit(void **state)
 }
 
 /* Java command lines produce such attributes. */
-static void
-attribute_may_exceed_the_key_limit(void **state)
+TEST(attribute_may_exceed_the_key_limit)
 {
 	static char text[2 * PUSH_KEY_MAX];
 	struct fixture *f =
 	    fixture_new("- {match: calls, target: web, signal: requests}\n");
 
-	UNUSED(state);
 	for (int i = 0; i < 3; i++) { /* A new process each time. */
 		memset(text, 'a' + i, sizeof(text) - 1);
 		advance(f, 10);
@@ -346,8 +328,7 @@ attribute_may_exceed_the_key_limit(void **state)
 }
 
 /* The limit bounds the time spent on the event loop. */
-static void
-buckets_of_one_request_have_a_limit(void **state)
+TEST(buckets_of_one_request_have_a_limit)
 {
 	static const unsigned fields[] = { 2, 10, 1, 8, 2 }; /* The field numbers in otlp.c. */
 	enum { EACH = 500, N = PUSH_BUCKETS_READ_MAX / EACH + 2 };
@@ -359,7 +340,6 @@ buckets_of_one_request_have_a_limit(void **state)
 	size_t resource = proto_begin(&message, 1);
 	size_t scope = proto_begin(&message, 2), open[ARRAY_LEN(fields)];
 
-	UNUSED(state);
 	for (size_t i = 0, k; i < N; i++) {
 		for (k = 0; k < ARRAY_LEN(fields); k++)
 			open[k] = proto_begin(&message, fields[k]);
@@ -391,8 +371,7 @@ post(struct fixture *f, struct str bytes, const char *encoding, bool is_json)
 	return e;
 }
 
-static void
-gzip_is_accepted_and_truncation_rejected(void **state)
+TEST(gzip_is_accepted_and_truncation_rejected)
 {
 	struct fixture *f = fixture_new(counting);
 	z_stream stream = { 0 };
@@ -400,7 +379,6 @@ gzip_is_accepted_and_truncation_rejected(void **state)
 	    mem_alloc(1 << 20);
 	size_t len;
 
-	UNUSED(state);
 	assert_int_equal(post(f, STR(""), "", false), OK);
 	assert_int_equal(post(f, STR("{}"), "identity", true), OK);
 	assert_int_equal(post(f, STR("{"), "", true), ERR_SYNTAX);
@@ -435,13 +413,11 @@ gzip_is_accepted_and_truncation_rejected(void **state)
 	fixture_free(f);
 }
 
-static void
-histogram_uses_its_unit_and_sum(void **state)
+TEST(histogram_uses_its_unit_and_sum)
 {
 	struct fixture *f = fixture_new("- {match: d, target: web, signal: calls}\n");
 	const struct recorded_totals *web;
 
-	UNUSED(state);
 	for (int i = 1; i <= 2; i++) {
 		advance(f, 10);
 		send_metric(f, 0, arena_printf(f->arena, "{'name':'d','unit':'ms',"
@@ -455,26 +431,4 @@ histogram_uses_its_unit_and_sum(void **state)
 	assert_in_range((int)hist_quantile(&web->latency, 0.99), 690000, 710000);
 	assert_int_equal(web->overflow_index, hist_index(40000));
 	fixture_free(f);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(new_cumulative_sum_counts_from_zero),
-		cmocka_unit_test(deltas_are_added),
-		cmocka_unit_test(
-		    retried_deltas_count_once),
-		cmocka_unit_test(non_monotonic_sum_is_a_gauge),
-		cmocka_unit_test(histogram_yields_latencies_and_a_count),
-		cmocka_unit_test(sum_with_a_histogram_name_is_rejected),
-		cmocka_unit_test(exponential_histograms_merge_exactly),
-		cmocka_unit_test(names_and_attributes_have_a_limit),
-		cmocka_unit_test(attribute_may_exceed_the_key_limit),
-		cmocka_unit_test(buckets_of_one_request_have_a_limit),
-		cmocka_unit_test(gzip_is_accepted_and_truncation_rejected),
-		cmocka_unit_test(histogram_uses_its_unit_and_sum),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

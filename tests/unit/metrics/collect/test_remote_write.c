@@ -106,13 +106,11 @@ send_sample(struct fixture *f, const char *labels, double value)
 static const char *const counting =
     "- {match: r_total, target: '${job}', signal: requests}\n";
 
-static void
-counter_increase_is_spread_over_its_interval(void **state)
+TEST(counter_increase_is_spread_over_its_interval)
 {
 	struct fixture *f = fixture_new(counting);
 	const struct metric_sums *a;
 
-	UNUSED(state);
 	send_sample(f, "__name__=r_total,job=a,pod=1", 1000);
 	send_sample(f, "__name__=r_total,job=a,pod=2", 10);
 	advance(f, 15);
@@ -130,14 +128,12 @@ counter_increase_is_spread_over_its_interval(void **state)
 	fixture_free(f);
 }
 
-static void
-invalid_value_resets_the_baseline(void **state)
+TEST(invalid_value_resets_the_baseline)
 {
 	const double wrong[] = { INFINITY, NAN, -1 };
 	struct fixture *f = fixture_new(counting);
 	size_t i;
 
-	UNUSED(state);
 	for (i = 0; i < ARRAY_LEN(wrong); i++) {
 		send_sample(f, "__name__=r_total,job=a", wrong[i]);
 		advance(f, 15);
@@ -151,12 +147,10 @@ invalid_value_resets_the_baseline(void **state)
 	fixture_free(f);
 }
 
-static void
-duplicate_samples_count_once(void **state)
+TEST(duplicate_samples_count_once)
 {
 	struct fixture *f = fixture_new(counting);
 
-	UNUSED(state);
 	send_sample(f, "__name__=r_total,job=a", 1);
 	advance(f, 15);
 	add(f, "__name__=r_total,job=a", 8, f->now_ms);
@@ -169,13 +163,11 @@ duplicate_samples_count_once(void **state)
 	fixture_free(f);
 }
 
-static void
-old_backlog_is_dropped(void **state)
+TEST(old_backlog_is_dropped)
 {
 	struct fixture *f = fixture_new(counting);
 	int64_t time_ms;
 
-	UNUSED(state);
 	send_sample(f, "__name__=r_total,job=a", 0);
 	f->now_ms += 3600 * 1000;
 	for (time_ms = T0; time_ms <= f->now_ms; time_ms += 15000)
@@ -188,15 +180,13 @@ old_backlog_is_dropped(void **state)
 	fixture_free(f);
 }
 
-static void
-buckets_may_arrive_in_separate_requests(void **state)
+TEST(buckets_may_arrive_in_separate_requests)
 {
 	struct fixture *f = fixture_new(
 	    "- {match: lat, target: a, signal: calls, slow_call_duration: 100ms}\n");
 	const struct recorded_totals *a;
 	double round;
 
-	UNUSED(state);
 	for (round = 1; round <= 3; round++) {
 		int64_t time_ms = f->now_ms;
 
@@ -219,8 +209,7 @@ buckets_may_arrive_in_separate_requests(void **state)
 	fixture_free(f);
 }
 
-static void
-gauge_series_are_summed_across_requests(void **state)
+TEST(gauge_series_are_summed_across_requests)
 {
 	struct fixture *f = fixture_new(
 	    "- {match: depth, target: a, signal: gauge, name: depth}\n"
@@ -229,7 +218,6 @@ gauge_series_are_summed_across_requests(void **state)
 	uint64_t stale = UINT64_C(0x7ff0000000000002);
 	size_t n_emitted;
 
-	UNUSED(state);
 	send_sample(f, "__name__=depth,pod=1", 3);
 	send_sample(f, "__name__=cpu_total", 100);
 	advance(f, 7);
@@ -254,14 +242,12 @@ gauge_series_are_summed_across_requests(void **state)
 }
 
 /* "x_bucket" without an "le" label has the same key as the histogram. */
-static void
-series_cannot_change_its_type(void **state)
+TEST(series_cannot_change_its_type)
 {
 	static const char *const labels[] = { "__name__=x_bucket,le=1",
 		"__name__=x_bucket" };
 	size_t first, i;
 
-	UNUSED(state);
 	for (first = 0; first < ARRAY_LEN(labels); first++) {
 		struct fixture *f = fixture_new(
 		    "- {match: x, target: a, signal: calls}\n"
@@ -281,15 +267,13 @@ series_cannot_change_its_type(void **state)
 	}
 }
 
-static void
-names_and_labels_have_a_limit(void **state)
+TEST(names_and_labels_have_a_limit)
 {
 	static char long_name[PUSH_KEY_MAX + 1];
 	struct fixture *f = fixture_new("- {match: r_total, tags: {job: '*'}, "
 	    "target: a, signal: requests}\n");
 	const char *labels;
 
-	UNUSED(state);
 	memset(long_name, 'x', sizeof(long_name) - 1);
 	labels = arena_printf(f->arena, "__name__=r_total,job=%s",
 	    long_name);
@@ -303,8 +287,7 @@ names_and_labels_have_a_limit(void **state)
 }
 
 /* Every sample charges its series key to the request's budget. */
-static void
-long_keys_exhaust_the_request_budget(void **state)
+TEST(long_keys_exhaust_the_request_budget)
 {
 	enum { LABEL = PUSH_KEY_MAX - 100 };
 	static char value[LABEL + 1];
@@ -312,7 +295,6 @@ long_keys_exhaust_the_request_budget(void **state)
 	struct buf series = { 0 }, part = { 0 };
 	size_t i;
 
-	UNUSED(state);
 	memset(value, 'x', LABEL);
 	proto_add_bytes(&part, 1, STR("__name__"));
 	proto_add_bytes(&part, 2, str_from_c(value));
@@ -328,14 +310,12 @@ long_keys_exhaust_the_request_budget(void **state)
 	fixture_free(f);
 }
 
-static void
-invalid_requests_are_rejected(void **state)
+TEST(invalid_requests_are_rejected)
 {
 	struct fixture *f = fixture_new(counting);
 	struct diag diag = { 0 };
 	size_t i;
 
-	UNUSED(state);
 	assert_int_equal(remote_write_ingest(f->remote, STR("{\"a\": 1}"), STR(""), T0,
 	    &diag), ERR_SYNTAX);
 	buf_add_c(&f->request, "\x0a\x05zz");
@@ -348,13 +328,11 @@ invalid_requests_are_rejected(void **state)
 	fixture_free(f);
 }
 
-static void
-overdue_series_is_lost_until_it_returns(void **state)
+TEST(overdue_series_is_lost_until_it_returns)
 {
 	struct fixture *f = fixture_new(counting);
 	const struct recorded_totals *a;
 
-	UNUSED(state);
 	for (int i = 0; i < 30; i++) {
 		send_sample(f, "__name__=r_total,job=a,pod=1", 100 * i);
 		if (i < 4 || i >= 28)
@@ -368,13 +346,11 @@ overdue_series_is_lost_until_it_returns(void **state)
 	fixture_free(f);
 }
 
-static void
-misleading_samples_are_not_counted(void **state)
+TEST(misleading_samples_are_not_counted)
 {
 	static const double values[] = { 900000, 900010, 800000, 800010 };
 	struct fixture *f = fixture_new(counting);
 
-	UNUSED(state);
 	add(f, "__name__=r_total,job=a", 1, T0 + 3600000);
 	for (size_t i = 0; i < ARRAY_LEN(values); i++) {
 		send_sample(f, "__name__=r_total,job=a", values[i]);
@@ -384,27 +360,4 @@ misleading_samples_are_not_counted(void **state)
 	assert_int_equal(f->recorder.outcomes[SAMPLE_BAD], 1);
 	assert_int_equal(f->recorder.outcomes[SAMPLE_RESET], 1);
 	fixture_free(f);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(counter_increase_is_spread_over_its_interval),
-		cmocka_unit_test(invalid_value_resets_the_baseline),
-		cmocka_unit_test(duplicate_samples_count_once),
-		cmocka_unit_test(
-		    old_backlog_is_dropped),
-		cmocka_unit_test(buckets_may_arrive_in_separate_requests),
-		cmocka_unit_test(gauge_series_are_summed_across_requests),
-		cmocka_unit_test(
-		    series_cannot_change_its_type),
-		cmocka_unit_test(names_and_labels_have_a_limit),
-		cmocka_unit_test(long_keys_exhaust_the_request_budget),
-		cmocka_unit_test(invalid_requests_are_rejected),
-		cmocka_unit_test(overdue_series_is_lost_until_it_returns),
-		cmocka_unit_test(misleading_samples_are_not_counted),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -80,14 +80,12 @@ put_cgroup(struct fixture *f, const char *cpu_stat)
 	    "avg300=0.00 total=0\n");
 }
 
-static void
-cgroup_files_are_parsed(void **state)
+TEST(cgroup_files_are_parsed)
 {
 	struct fixture *f = fixture_new();
 	struct resource_usage usage;
 	struct diag diag = { 0 };
 
-	UNUSED(state);
 	put_cgroup(f, "usage_usec 2500000\nuser_usec 1\nsystem_usec 1\n"
 	    "nr_periods 10\nnr_throttled 4\nthrottled_usec 100\n");
 	assert_int_equal(group_read_cgroup(f->dir, &usage, &diag), OK);
@@ -106,12 +104,10 @@ cgroup_files_are_parsed(void **state)
 	fixture_free(f);
 }
 
-static void
-usage_is_a_fraction_of_the_limit(void **state)
+TEST(usage_is_a_fraction_of_the_limit)
 {
 	struct fixture *f = fixture_new();
 
-	UNUSED(state);
 	put_cgroup(f, "usage_usec 1000000\nnr_periods 10\n"
 	    "nr_throttled 0\n");
 	open_groups(f, "cgroup", arena_printf(f->arena,
@@ -130,12 +126,10 @@ usage_is_a_fraction_of_the_limit(void **state)
 	fixture_free(f);
 }
 
-static void
-throttling_and_pressure_can_be_selected(void **state)
+TEST(throttling_and_pressure_can_be_selected)
 {
 	struct fixture *f = fixture_new();
 
-	UNUSED(state);
 	put_cgroup(f, "usage_usec 1\nnr_periods 10\nnr_throttled 0\n");
 	open_groups(f, "cgroup", arena_printf(f->arena,
 	    "path: %s, cpu: throttled, memory: pressure", f->dir));
@@ -148,12 +142,10 @@ throttling_and_pressure_can_be_selected(void **state)
 	fixture_free(f);
 }
 
-static void
-counter_decrease_resets_the_baseline(void **state)
+TEST(counter_decrease_resets_the_baseline)
 {
 	struct fixture *f = fixture_new();
 
-	UNUSED(state);
 	put_cgroup(f, "usage_usec 5000000\n");
 	open_groups(f, "cgroup",
 	    arena_printf(f->arena, "path: %s", f->dir));
@@ -164,12 +156,10 @@ counter_decrease_resets_the_baseline(void **state)
 	fixture_free(f);
 }
 
-static void
-missing_cgroup_is_down_until_it_appears(void **state)
+TEST(missing_cgroup_is_down_until_it_appears)
 {
 	struct fixture *f = fixture_new();
 
-	UNUSED(state);
 	open_groups(f, "cgroup",
 	    arena_printf(f->arena, "path: %s/late", f->dir));
 	groups_poll(f->groups);
@@ -183,8 +173,7 @@ missing_cgroup_is_down_until_it_appears(void **state)
 	fixture_free(f);
 }
 
-static void
-a_process_is_found_by_its_pid_file(void **state)
+TEST(a_process_is_found_by_its_pid_file)
 {
 	struct fixture *f = fixture_new();
 	struct resource_usage usage;
@@ -193,7 +182,6 @@ a_process_is_found_by_its_pid_file(void **state)
 	volatile double x = 1;
 	int i;
 
-	UNUSED(state);
 	put(f, "pid", arena_printf(f->arena, "%d\n", (int)getpid()));
 	for (i = 0; i < 20000000; i++)
 		x = x * 1.0000001;
@@ -213,12 +201,10 @@ a_process_is_found_by_its_pid_file(void **state)
 	fixture_free(f);
 }
 
-static void
-machine_reports_load_and_memory(void **state)
+TEST(machine_reports_load_and_memory)
 {
 	struct fixture *f = fixture_new();
 
-	UNUSED(state);
 	open_groups(f, "machine", "cpu: usage");
 	groups_poll(f->groups);
 	assert_int_equal(sums(f)->cpu_n, 1);
@@ -228,13 +214,11 @@ machine_reports_load_and_memory(void **state)
 }
 
 /* Reads the real cgroup v2 root, if it is mounted. */
-static void
-a_real_cgroup_is_read(void **state)
+TEST(a_real_cgroup_is_read)
 {
 	struct resource_usage usage;
 	struct diag diag = { 0 };
 
-	UNUSED(state);
 	if (access("/sys/fs/cgroup/cpu.stat", R_OK) != 0) {
 		print_message("skipped: cgroup v2 is not mounted\n");
 		skip();
@@ -243,8 +227,7 @@ a_real_cgroup_is_read(void **state)
 	assert_true(usage.cpu_s > 0);
 }
 
-static void
-invalid_config_error_names_the_field(void **state)
+TEST(invalid_config_error_names_the_field)
 {
 	static const struct {
 		const char *yaml, *text;
@@ -263,7 +246,6 @@ invalid_config_error_names_the_field(void **state)
 	struct recorder recorder;
 	size_t i;
 
-	UNUSED(state);
 	recorder_init(&recorder);
 	for (i = 0; i < ARRAY_LEN(cases); i++) {
 		struct groups *groups;
@@ -275,22 +257,4 @@ invalid_config_error_names_the_field(void **state)
 			fail_msg("%s: %s", cases[i].yaml, diag.text);
 	}
 	arena_free(arena);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(cgroup_files_are_parsed),
-		cmocka_unit_test(usage_is_a_fraction_of_the_limit),
-		cmocka_unit_test(throttling_and_pressure_can_be_selected),
-		cmocka_unit_test(counter_decrease_resets_the_baseline),
-		cmocka_unit_test(missing_cgroup_is_down_until_it_appears),
-		cmocka_unit_test(a_process_is_found_by_its_pid_file),
-		cmocka_unit_test(machine_reports_load_and_memory),
-		cmocka_unit_test(a_real_cgroup_is_read),
-		cmocka_unit_test(invalid_config_error_names_the_field),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

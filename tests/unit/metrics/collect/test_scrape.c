@@ -116,12 +116,10 @@ static const char *const counting =
     "  - {match: r_total, target: a, signal: requests}\n"
     "  - {match: r_total, tags: {code: '5*'}, target: a, signal: errors}\n";
 
-static void
-first_counter_value_is_the_baseline(void **state)
+TEST(first_counter_value_is_the_baseline)
 {
 	struct fixture *f = fixture_new(counting);
 
-	UNUSED(state);
 	scrape(f, "r_total{code=\"200\"} 1000\nr_total{code=\"503\"} 50\n");
 	assert_int_equal(sums(f, "a")->requests, 0);
 	scrape(f, "r_total{code=\"200\"} 1010\nr_total{code=\"503\"} 54\n");
@@ -132,12 +130,10 @@ first_counter_value_is_the_baseline(void **state)
 	fixture_free(f);
 }
 
-static void
-counts_are_spread_over_the_seconds(void **state)
+TEST(counts_are_spread_over_the_seconds)
 {
 	struct fixture *f = fixture_new(counting);
 
-	UNUSED(state);
 	scrape(f, "r_total{code=\"500\"} 0\n");
 	scrape(f, "r_total{code=\"500\"} 7\n");
 	/* One second of the two-second interval has passed. */
@@ -148,12 +144,10 @@ counts_are_spread_over_the_seconds(void **state)
 	fixture_free(f);
 }
 
-static void
-a_counter_that_was_reset_counts_from_zero(void **state)
+TEST(a_counter_that_was_reset_counts_from_zero)
 {
 	struct fixture *f = fixture_new(counting);
 
-	UNUSED(state);
 	scrape(f, "r_total{code=\"200\"} 1000\n");
 	scrape(f, "r_total{code=\"200\"} 5\n");
 	scrape(f, "r_total{code=\"200\"} 5\n");
@@ -161,12 +155,10 @@ a_counter_that_was_reset_counts_from_zero(void **state)
 	fixture_free(f);
 }
 
-static void
-new_series_gets_its_own_baseline(void **state)
+TEST(new_series_gets_its_own_baseline)
 {
 	struct fixture *f = fixture_new(counting);
 
-	UNUSED(state);
 	scrape(f, "r_total{code=\"200\"} 1\n");
 	scrape(f, "r_total{code=\"200\"} 1\nr_total{code=\"500\"} 900\n");
 	scrape(f, "r_total{code=\"200\"} 1\nr_total{code=\"500\"} 901\n");
@@ -176,8 +168,7 @@ new_series_gets_its_own_baseline(void **state)
 	fixture_free(f);
 }
 
-static void
-gauges_are_averaged_and_replicas_summed(void **state)
+TEST(gauges_are_averaged_and_replicas_summed)
 {
 	struct fixture *f = fixture_new(
 	    "  - {match: cpu, target: a, signal: cpu, scale: 0.01}\n"
@@ -185,7 +176,6 @@ gauges_are_averaged_and_replicas_summed(void **state)
 	    "  - {match: ready, target: a, signal: ready}\n");
 	const struct recorded_totals *a;
 
-	UNUSED(state);
 	scrape(f, "# TYPE cpu gauge\ncpu{pod=\"1\"} 20\ncpu{pod=\"2\"} 60\n"
 	    "up{pod=\"1\"} 1\nup{pod=\"2\"} 1\ncpu{pod=\"3\"} NaN\n"
 	    "ready{pod=\"1\"} 1\nready{pod=\"2\"} 0\n");
@@ -197,15 +187,13 @@ gauges_are_averaged_and_replicas_summed(void **state)
 	fixture_free(f);
 }
 
-static void
-custom_gauge_is_summed_and_repeated(void **state)
+TEST(custom_gauge_is_summed_and_repeated)
 {
 	struct fixture *f = fixture_new(
 	    "  - {match: waiting, target: a, signal: gauge, name: depth,\n"
 	    "     scale: 2}\n");
 	const struct recorded_totals *a;
 
-	UNUSED(state);
 	scrape(f, "# TYPE waiting gauge\nwaiting{queue=\"1\"} 20\n"
 	    "waiting{queue=\"2\"} 60\nwaiting{queue=\"3\"} NaN\n");
 	a = recorder_get(&f->recorder, "a");
@@ -227,15 +215,13 @@ custom_gauge_is_summed_and_repeated(void **state)
 	fixture_free(f);
 }
 
-static void
-absent_gauge_expires_while_counters_continue(void **state)
+TEST(absent_gauge_expires_while_counters_continue)
 {
 	struct fixture *f = fixture_new(
 	    "  - {match: waiting, target: a, signal: gauge, name: depth}\n"
 	    "  - {match: r_total, target: a, signal: requests}\n");
 	size_t n;
 
-	UNUSED(state);
 	scrape(f, "r_total 1\nwaiting 5\n");
 	scrape(f, "r_total 2\nwaiting 5\n");
 	scrape(f, "r_total 3\n");
@@ -247,15 +233,13 @@ absent_gauge_expires_while_counters_continue(void **state)
 	fixture_free(f);
 }
 
-static void
-gauge_can_be_the_rate_of_a_counter(void **state)
+TEST(gauge_can_be_the_rate_of_a_counter)
 {
 	struct fixture *f = fixture_new(
 	    "  - {match: cpu_seconds_total, target: a, signal: cpu}\n"
 	    "  - {match: raw, target: b, signal: cpu, counter: true}\n");
 	const struct recorded_totals *a;
 
-	UNUSED(state);
 	scrape(f, "# TYPE cpu_seconds_total counter\n"
 	    "cpu_seconds_total 100\nraw 5\n");
 	assert_int_equal(sums(f, "a")->cpu_n, 0);
@@ -280,13 +264,11 @@ static const char *const timing =
 	"d_bucket{job=\"x\",le=\"+Inf\"} " #c "\n" \
 	"d_sum{job=\"x\"} 12\nd_count{job=\"x\"} " #c "\n"
 
-static void
-classic_histogram_is_converted(void **state)
+TEST(classic_histogram_is_converted)
 {
 	struct fixture *f = fixture_new(timing);
 	const struct recorded_totals *x;
 
-	UNUSED(state);
 	scrape(f, HISTOGRAM(100, 100, 100));
 	assert_int_equal(recorder_get(&f->recorder, "x")->latency.total, 0);
 	scrape(f, HISTOGRAM(150, 190, 200));
@@ -304,12 +286,10 @@ classic_histogram_is_converted(void **state)
 	fixture_free(f);
 }
 
-static void
-a_histogram_that_was_reset_counts_from_zero(void **state)
+TEST(a_histogram_that_was_reset_counts_from_zero)
 {
 	struct fixture *f = fixture_new(timing);
 
-	UNUSED(state);
 	scrape(f, HISTOGRAM(0, 0, 0));
 	scrape(f, HISTOGRAM(100, 100, 100));
 	scrape(f, HISTOGRAM(3, 200, 210)); /* One decrease resets all buckets. */
@@ -318,12 +298,10 @@ a_histogram_that_was_reset_counts_from_zero(void **state)
 	fixture_free(f);
 }
 
-static void
-inconsistent_histogram_is_rejected(void **state)
+TEST(inconsistent_histogram_is_rejected)
 {
 	struct fixture *f = fixture_new(timing);
 
-	UNUSED(state);
 	scrape(f, HISTOGRAM(1, 1, 1));
 	scrape(f, HISTOGRAM(9, 5, 10)); /* Not cumulative. */
 	assert_int_equal(f->recorder.outcomes[SAMPLE_BAD], 1);
@@ -334,13 +312,11 @@ inconsistent_histogram_is_rejected(void **state)
 	fixture_free(f);
 }
 
-static void
-failing_endpoint_is_down_and_emits_nothing(void **state)
+TEST(failing_endpoint_is_down_and_emits_nothing)
 {
 	struct fixture *f = fixture_new(counting);
 	char *large = mem_alloc(8192);
 
-	UNUSED(state);
 	scrape(f, "r_total{code=\"200\"} 10\n");
 	f->status = 500;
 	scrape(f, "r_total{code=\"200\"} 20\n");
@@ -362,8 +338,7 @@ failing_endpoint_is_down_and_emits_nothing(void **state)
 	fixture_free(f);
 }
 
-static void
-invalid_config_error_names_the_field(void **state)
+TEST(invalid_config_error_names_the_field)
 {
 	static const struct {
 		const char *yaml, *text;
@@ -384,7 +359,6 @@ invalid_config_error_names_the_field(void **state)
 	uv_loop_t loop;
 	size_t i;
 
-	UNUSED(state);
 	recorder_init(&recorder);
 	assert_int_equal(uv_loop_init(&loop), 0);
 	for (i = 0; i < ARRAY_LEN(cases); i++) {
@@ -419,14 +393,12 @@ endpoint_id(struct arena *arena, const char *url, const char *rules, double star
 	return text;
 }
 
-static void
-endpoint_id_is_stable_across_agents(void **state)
+TEST(endpoint_id_is_stable_across_agents)
 {
 	static const char rules[] = "[{match: a, target: b, signal: requests}]";
 	struct arena *arena = arena_new();
 	const char *id = endpoint_id(arena, "http://127.0.0.1:91/m", rules, 0);
 
-	UNUSED(state);
 	assert_memory_equal(id, "http://127.0.0.1:91/m #", 23);
 	assert_string_equal(endpoint_id(arena, "http://me:secret@localhost:91/m",
 	    rules, 7), id);
@@ -463,12 +435,10 @@ feed(struct fixture *f, const char *text)
 		scrapes_poll(f->scrapes);
 }
 
-static void
-only_answers_with_counters_count_calls(void **state)
+TEST(only_answers_with_counters_count_calls)
 {
 	struct fixture *f = fixture_new(counting);
 
-	UNUSED(state);
 	feed(f, "r_total 5\n");
 	feed(f, "r_total 5\n");
 	assert_int_equal(recorder_get(&f->recorder, "a")->n_counted, 2);
@@ -477,14 +447,12 @@ only_answers_with_counters_count_calls(void **state)
 	fixture_free(f);
 }
 
-static void
-implausible_reset_is_only_a_baseline(void **state)
+TEST(implausible_reset_is_only_a_baseline)
 {
 	static const int values[] = { 900000, 900010, 0, 900030, 900040, 800000,
 		800010, 7, 17 };
 	struct fixture *f = fixture_new(counting);
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(values); i++)
 		feed(f, arena_printf(f->arena, "r_total %d\n", values[i]));
 	assert_int_equal(sums(f, "a")->requests, 47);
@@ -492,14 +460,12 @@ implausible_reset_is_only_a_baseline(void **state)
 	fixture_free(f);
 }
 
-static void
-old_and_repeated_timestamps_are_no_samples(void **state)
+TEST(old_and_repeated_timestamps_are_no_samples)
 {
 	struct fixture *f = fixture_new("  - {match: r, target: a, signal: requests}\n"
 	    "  - {match: g, target: b, signal: gauge, name: depth}\n");
 	long long now_s = clock_wall_ns() / NS_PER_S;
 
-	UNUSED(state);
 	feed(f, arena_printf(f->arena, "g 1 %lld000\ng 2 %lld.5\nr 5 %lld000\n",
 	    now_s - 3600, now_s - 3600, now_s));
 	assert_int_equal(f->recorder.outcomes[SAMPLE_LATE], 2);
@@ -532,10 +498,8 @@ p99_of(const char *rule, const char *head, const char *name, int below, int sum)
 	return ms;
 }
 
-static void
-declared_unit_applies_unless_the_rule_has_one(void **state)
+TEST(declared_unit_applies_unless_the_rule_has_one)
 {
-	UNUSED(state);
 	assert_in_range(p99_of("", "", "d", 100, 0), 48000, 51000);
 	assert_in_range(p99_of("", "", "d_milliseconds", 100, 0), 48, 51);
 	assert_in_range(p99_of("", "# UNIT d milliseconds\n", "d", 100, 0), 48, 51);
@@ -544,10 +508,8 @@ declared_unit_applies_unless_the_rule_has_one(void **state)
 	assert_in_range(p99_of(", scale: 0.001", "", "d_ms", 100, 0), 48, 51);
 }
 
-static void
-calls_above_the_last_bucket_take_their_mean(void **state)
+TEST(calls_above_the_last_bucket_take_their_mean)
 {
-	UNUSED(state);
 	assert_in_range(p99_of("", "", "d_ms", 0, 900000), 8900, 9100);
 	assert_in_range(p99_of("", "", "d_ms", 90, 90 * 50 + 10 * 2000), 1970, 2030);
 	assert_in_range(p99_of("", "", "d_ms", 0, 0), 51, 53);
@@ -572,22 +534,18 @@ expect_latency(int slow, int sum, double mean_s, double p99_s)
 	arena_free(arena);
 }
 
-static void
-mean_follows_the_sum_within_a_bucket(void **state)
+TEST(mean_follows_the_sum_within_a_bucket)
 {
-	UNUSED(state);
 	expect_latency(0, 520, 5.2, 5.4);
 	expect_latency(0, 980, 9.8, 10);
 	expect_latency(5, 600, 6, 18); /* The tail keeps its range. */
 	expect_latency(0, 100, 7.5, 10); /* This sum contradicts the buckets. */
 }
 
-static void
-vanished_series_is_lost_until_it_returns(void **state)
+TEST(vanished_series_is_lost_until_it_returns)
 {
 	struct fixture *f = fixture_new(timing);
 
-	UNUSED(state);
 	feed(f, HISTOGRAM(1, 1, 1));
 	feed(f, HISTOGRAM(9, 9, 9));
 	for (int i = 0; i < 20; i++)
@@ -604,12 +562,10 @@ vanished_series_is_lost_until_it_returns(void **state)
 	fixture_free(f);
 }
 
-static void
-vanished_series_is_eventually_forgotten(void **state)
+TEST(vanished_series_is_eventually_forgotten)
 {
 	struct fixture *f = fixture_new(counting);
 
-	UNUSED(state);
 	feed(f, "r_total{code=\"200\"} 1\nr_total{code=\"503\"} 1\n");
 	feed(f, "r_total{code=\"200\"} 2\nr_total{code=\"503\"} 2\n");
 	for (int i = 0; i < WINDOW_EXPECTED_S / 2; i++)
@@ -618,37 +574,4 @@ vanished_series_is_eventually_forgotten(void **state)
 	feed(f, "r_total{code=\"200\"} 2\n");
 	assert_int_equal(recorder_get(&f->recorder, "a")->lost_s, 0);
 	fixture_free(f);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(first_counter_value_is_the_baseline),
-		cmocka_unit_test(counts_are_spread_over_the_seconds),
-		cmocka_unit_test(a_counter_that_was_reset_counts_from_zero),
-		cmocka_unit_test(new_series_gets_its_own_baseline),
-		cmocka_unit_test(gauges_are_averaged_and_replicas_summed),
-		cmocka_unit_test(
-		    custom_gauge_is_summed_and_repeated),
-		cmocka_unit_test(
-		    absent_gauge_expires_while_counters_continue),
-		cmocka_unit_test(gauge_can_be_the_rate_of_a_counter),
-		cmocka_unit_test(classic_histogram_is_converted),
-		cmocka_unit_test(a_histogram_that_was_reset_counts_from_zero),
-		cmocka_unit_test(inconsistent_histogram_is_rejected),
-		cmocka_unit_test(failing_endpoint_is_down_and_emits_nothing),
-		cmocka_unit_test(invalid_config_error_names_the_field),
-		cmocka_unit_test(endpoint_id_is_stable_across_agents),
-		cmocka_unit_test(only_answers_with_counters_count_calls),
-		cmocka_unit_test(implausible_reset_is_only_a_baseline),
-		cmocka_unit_test(old_and_repeated_timestamps_are_no_samples),
-		cmocka_unit_test(declared_unit_applies_unless_the_rule_has_one),
-		cmocka_unit_test(calls_above_the_last_bucket_take_their_mean),
-		cmocka_unit_test(mean_follows_the_sum_within_a_bucket),
-		cmocka_unit_test(vanished_series_is_lost_until_it_returns),
-		cmocka_unit_test(vanished_series_is_eventually_forgotten),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

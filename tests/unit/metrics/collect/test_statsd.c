@@ -60,12 +60,10 @@ sums(const struct fixture *f, const char *name)
 	return &recorder_get(&f->recorder, name)->sums;
 }
 
-static void
-several_lines_come_in_one_packet(void **state)
+TEST(several_lines_come_in_one_packet)
 {
 	struct fixture *f = fixture_new();
 
-	UNUSED(state);
 	send_packet(f, "a.ok:3|c\na.err:1|c\r\n\nb.ok:1|c");
 	assert_int_equal(sums(f, "a")->requests, 3);
 	assert_int_equal(sums(f, "a")->errors, 1);
@@ -74,12 +72,10 @@ several_lines_come_in_one_packet(void **state)
 	fixture_free(f);
 }
 
-static void
-counter_is_scaled_by_its_sample_rate(void **state)
+TEST(counter_is_scaled_by_its_sample_rate)
 {
 	struct fixture *f = fixture_new();
 
-	UNUSED(state);
 	send_packet(f, "a.ok:1|c|@0.1\na.ok:2|c|@0.25|#x:y\na.ok:1|c|@0.3");
 	assert_int_equal(sums(f, "a")->requests, 10 + 8 + 3);
 	send_packet(f, "a.ok:1|c|@0.3\na.ok:1|c|@0.3"); /* 3 * 3.33 = 10 */
@@ -87,13 +83,11 @@ counter_is_scaled_by_its_sample_rate(void **state)
 	fixture_free(f);
 }
 
-static void
-timers_histograms_and_distributions_are_times(void **state)
+TEST(timers_histograms_and_distributions_are_times)
 {
 	struct fixture *f = fixture_new();
 	const struct recorded_totals *a = NULL;
 
-	UNUSED(state);
 	send_packet(f, "a.time:20|ms\na.time:30|h\na.time:250.5|d|@0.5");
 	a = recorder_get(&f->recorder, "a");
 	assert_int_equal(a->sums.requests, 4);
@@ -109,12 +103,10 @@ timers_histograms_and_distributions_are_times(void **state)
 	fixture_free(f);
 }
 
-static void
-several_values_come_in_one_line(void **state)
+TEST(several_values_come_in_one_line)
 {
 	struct fixture *f = fixture_new();
 
-	UNUSED(state);
 	send_packet(f, "a.time:1:2:3|ms\na.ok:1:2|c\na.mem:0.1:0.2|g");
 	assert_int_equal(sums(f, "a")->requests, 3 + 3);
 	assert_int_equal(recorder_get(&f->recorder, "a")->latency.total, 3);
@@ -123,12 +115,10 @@ several_values_come_in_one_line(void **state)
 	fixture_free(f);
 }
 
-static void
-signed_gauge_value_is_a_delta(void **state)
+TEST(signed_gauge_value_is_a_delta)
 {
 	struct fixture *f = fixture_new();
 
-	UNUSED(state);
 	send_packet(f, "a.n:3|g\na.n:+2|g\na.n:-1|g");
 	assert_int_equal(recorder_get(&f->recorder, "a")->replicas, 4);
 	send_packet(f, "a.n:-1|g|#zone:b"); /* A separate gauge, which becomes negative. */
@@ -140,12 +130,38 @@ signed_gauge_value_is_a_delta(void **state)
 	fixture_free(f);
 }
 
-static void
-tags_choose_the_circuit(void **state)
+TEST(custom_gauge_is_named_by_its_rule)
+{
+	struct fixture *f = fixture_new();
+	const struct recorded_totals *a = NULL;
+
+	send_packet(f, "a.wait:40|g");
+	a = recorder_get(&f->recorder, "a");
+	assert_true(a->gauge == 20);
+	assert_false(a->circuit);
+	/* Deltas apply to the unscaled value. */
+	send_packet(f, "a.wait:+6|g\na.wait:-2|g");
+	assert_true(a->gauge == 22);
+	assert_int_equal(a->n_gauges, 3);
+	send_packet(f, "a.wait:-3|g|#zone:b"); /* A custom gauge may be negative. */
+	assert_true(a->gauge == -1.5);
+	send_packet(f, "a.wait:7|g|#zone:b");
+	assert_true(a->gauge == 3.5);
+	/* The last value of a line wins. */
+	send_packet(f, "a.wait:1:2:12|g");
+	assert_true(a->gauge == 6);
+	assert_int_equal(a->sums.requests + a->sums.memory_n, 0);
+	assert_int_equal(f->recorder.outcomes[SAMPLE_BAD], 0);
+	/* Other metric types and out-of-range values leave the gauge unchanged. */
+	send_packet(f, "a.wait:1|c\na.wait:5|ms\na.wait:1e300|g");
+	assert_true(a->gauge == 6);
+	fixture_free(f);
+}
+
+TEST(tags_choose_the_circuit)
 {
 	struct fixture *f = fixture_new();
 
-	UNUSED(state);
 	send_packet(f, "calls:1|c|#to:payments,ok:false,x\n"
 	    "calls:1|c|#ok:true,to:payments\n"
 	    "calls:2|c|@0.5|#env:x,ok:false,to:users|c:0a1b|T1656581400");
@@ -156,12 +172,10 @@ tags_choose_the_circuit(void **state)
 	fixture_free(f);
 }
 
-static void
-unsupported_types_are_ignored(void **state)
+TEST(unsupported_types_are_ignored)
 {
 	struct fixture *f = fixture_new();
 
-	UNUSED(state);
 	send_packet(f, "a.ok:user1|s\n_e{5,4}:title|text\n_sc|db|0|#x:y\n"
 	    "a.ok:1|zz\nother:1|c\na.time:1|g");
 	assert_int_equal(f->recorder.outcomes[SAMPLE_UNUSED], 6);
@@ -170,8 +184,7 @@ unsupported_types_are_ignored(void **state)
 	fixture_free(f);
 }
 
-static void
-malformed_lines_are_counted(void **state)
+TEST(malformed_lines_are_counted)
 {
 	static const char *const bad[] = { "a.ok", "a.ok:", "a.ok:|c", "a.ok:1",
 		"a.ok:1|", ":1|c", "a.ok:x|c", "a.ok:1x|c", "a.ok:0x10|c",
@@ -181,7 +194,6 @@ malformed_lines_are_counted(void **state)
 	struct fixture *f = fixture_new();
 	size_t i;
 
-	UNUSED(state);
 	for (i = 0; i < ARRAY_LEN(bad); i++) {
 		send_packet(f, bad[i]);
 		if (f->recorder.outcomes[SAMPLE_BAD] != i + 1)
@@ -191,12 +203,10 @@ malformed_lines_are_counted(void **state)
 	fixture_free(f);
 }
 
-static void
-nul_byte_does_not_end_the_packet(void **state)
+TEST(nul_byte_does_not_end_the_packet)
 {
 	struct fixture *f = fixture_new();
 
-	UNUSED(state);
 	statsd_packet(f->statsd, STR("a.ok:1\0|c\na.ok:2|c"));
 	assert_int_equal(f->recorder.outcomes[SAMPLE_BAD], 1);
 	assert_int_equal(sums(f, "a")->requests, 2);
@@ -204,15 +214,13 @@ nul_byte_does_not_end_the_packet(void **state)
 }
 
 /* Exceeds the gauge cache, whose eviction looks entries up by their C string key. */
-static void
-gauges_whose_tags_hold_a_nul_are_bad(void **state)
+TEST(gauges_whose_tags_hold_a_nul_are_bad)
 {
 	enum { MORE = STATSD_GAUGES_MAX + 100 };
 	struct fixture *f = fixture_new();
 	struct buf packet = { 0 };
 	size_t i;
 
-	UNUSED(state);
 	for (i = 0; i < MORE; i++) {
 		buf_add_c(&packet, "a.wait:1|g|#a");
 		buf_add_byte(&packet, '\0');
@@ -226,14 +234,12 @@ gauges_whose_tags_hold_a_nul_are_bad(void **state)
 	fixture_free(f);
 }
 
-static void
-lines_values_tags_and_gauges_are_limited(void **state)
+TEST(lines_values_tags_and_gauges_are_limited)
 {
 	struct fixture *f = fixture_new();
 	struct buf packet = { 0 };
 	size_t i;
 
-	UNUSED(state);
 	for (i = 0; i <= STATSD_LINES_MAX; i++)
 		buf_add_c(&packet, "a.ok:1|c\n");
 	statsd_packet(f->statsd, buf_str(&packet));
@@ -283,79 +289,22 @@ gauge_cpu_time(struct fixture *f, int n_tags)
 	return least;
 }
 
-static void
-new_tags_cost_about_as_much_as_known_ones(void **state)
+TEST(new_tags_cost_about_as_much_as_known_ones)
 {
 	struct fixture *f = fixture_new();
 	clock_t known = gauge_cpu_time(f, STATSD_GAUGES_MAX);
 
-	UNUSED(state);
 	/* Each of these gauges evicts another. The factor leaves room for sanitizers' allocators. */
 	assert_in_range(gauge_cpu_time(f, 2 * STATSD_GAUGES_MAX), 0, 4 * known);
 	fixture_free(f);
 }
 
-static void
-custom_gauge_is_named_by_its_rule(void **state)
-{
-	struct fixture *f = fixture_new();
-	const struct recorded_totals *a = NULL;
-
-	UNUSED(state);
-	send_packet(f, "a.wait:40|g");
-	a = recorder_get(&f->recorder, "a");
-	assert_true(a->gauge == 20);
-	assert_false(a->circuit);
-	/* Deltas apply to the unscaled value. */
-	send_packet(f, "a.wait:+6|g\na.wait:-2|g");
-	assert_true(a->gauge == 22);
-	assert_int_equal(a->n_gauges, 3);
-	send_packet(f, "a.wait:-3|g|#zone:b"); /* A custom gauge may be negative. */
-	assert_true(a->gauge == -1.5);
-	send_packet(f, "a.wait:7|g|#zone:b");
-	assert_true(a->gauge == 3.5);
-	/* The last value of a line wins. */
-	send_packet(f, "a.wait:1:2:12|g");
-	assert_true(a->gauge == 6);
-	assert_int_equal(a->sums.requests + a->sums.memory_n, 0);
-	assert_int_equal(f->recorder.outcomes[SAMPLE_BAD], 0);
-	/* Other metric types and out-of-range values leave the gauge unchanged. */
-	send_packet(f, "a.wait:1|c\na.wait:5|ms\na.wait:1e300|g");
-	assert_true(a->gauge == 6);
-	fixture_free(f);
-}
-
-static void
-unknown_targets_are_counted(void **state)
+TEST(unknown_targets_are_counted)
 {
 	struct fixture *f = fixture_new();
 
-	UNUSED(state);
 	f->recorder.unknown = "ghost";
 	send_packet(f, "ghost.ok:1|c");
 	assert_int_equal(f->recorder.outcomes[SAMPLE_UNKNOWN], 1);
 	fixture_free(f);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(several_lines_come_in_one_packet),
-		cmocka_unit_test(counter_is_scaled_by_its_sample_rate),
-		cmocka_unit_test(timers_histograms_and_distributions_are_times),
-		cmocka_unit_test(several_values_come_in_one_line),
-		cmocka_unit_test(signed_gauge_value_is_a_delta),
-		cmocka_unit_test(custom_gauge_is_named_by_its_rule),
-		cmocka_unit_test(tags_choose_the_circuit),
-		cmocka_unit_test(unsupported_types_are_ignored),
-		cmocka_unit_test(malformed_lines_are_counted),
-		cmocka_unit_test(nul_byte_does_not_end_the_packet),
-		cmocka_unit_test(gauges_whose_tags_hold_a_nul_are_bad),
-		cmocka_unit_test(lines_values_tags_and_gauges_are_limited),
-		cmocka_unit_test(new_tags_cost_about_as_much_as_known_ones),
-		cmocka_unit_test(unknown_targets_are_counted),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,21 +1,13 @@
 /* Tests of PromQL query URLs and response parsing. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "metrics/promql/diagnosis.h"
 #include "metrics/promql/promql.h"
 #include "net/http/http.h"
+#include "unit/harness.h"
 
-static void
-a_query_is_encoded_with_the_time_of_the_tick(void **state)
+TEST(a_query_is_encoded_with_the_time_of_the_tick)
 {
 	struct buf url = { 0 };
 
-	UNUSED(state);
 	promql_url("http://127.0.0.1:9090", STR("sum(rate(q{a=\"b c\"}[1m]))"),
 	    INT64_C(1700000010250000000), &url);
 	assert_string_equal(buf_cstr(&url), "http://127.0.0.1:9090/api/v1/"
@@ -32,8 +24,7 @@ a_query_is_encoded_with_the_time_of_the_tick(void **state)
 	"\"resultType\":\"scalar\",\"result\":[1,\"3\"]}}"
 #define SERIES(value) "{\"metric\":{},\"value\":[1700000010,\"" value "\"]}"
 
-static void
-response_yields_a_number_or_a_reason(void **state)
+TEST(response_yields_a_number_or_a_reason)
 {
 	static const struct {
 		unsigned status;
@@ -81,7 +72,6 @@ response_yields_a_number_or_a_reason(void **state)
 	};
 	char why[PROMQL_REASON_MAX];
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		double number = 0;
 
@@ -93,8 +83,7 @@ response_yields_a_number_or_a_reason(void **state)
 	}
 }
 
-static void
-diagnosis_finds_the_selectors(void **state)
+TEST(diagnosis_finds_the_selectors)
 {
 	static const char *const cases[][2] = {
 		{ "vector(1.5e3)", "" },
@@ -104,7 +93,6 @@ diagnosis_finds_the_selectors(void **state)
 	};
 	struct arena *arena = arena_new();
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		struct promql_diagnosis *d = promql_diagnosis_new(arena, str_from_c(cases[i][0]));
 		const char *all = "";
@@ -115,16 +103,4 @@ diagnosis_finds_the_selectors(void **state)
 		assert_string_equal(all, cases[i][1]);
 	}
 	arena_free(arena);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_query_is_encoded_with_the_time_of_the_tick),
-		cmocka_unit_test(response_yields_a_number_or_a_reason),
-		cmocka_unit_test(diagnosis_finds_the_selectors),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,15 +1,10 @@
 /* Helpers that send reports to a window store and read its windows. */
 #pragma once
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
 
-#include <cmocka.h>
-
 #include "metrics/window/window.h"
+#include "unit/harness.h"
 
 #define CIRCUIT STR("eu/shop/circuit/pay")
 #define TARGET STR("eu/shop/deployment/web")

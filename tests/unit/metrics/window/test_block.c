@@ -118,8 +118,7 @@ assert_same(struct window_store *a, struct window_store *b, struct str key,
 	assert_string_equal(other->capped, "n3");
 }
 
-static void
-blocks_round_trip(void **state)
+TEST(blocks_round_trip)
 {
 	struct window_share before[5], after[5];
 	struct buf disk = { 0 };
@@ -128,7 +127,6 @@ blocks_round_trip(void **state)
 	struct diag diag = { 0 };
 	size_t i, round;
 
-	UNUSED(state);
 	/* Restoring a block twice replaces it. */
 	for (round = 0; round < 2; round++) {
 		assert_int_equal(read_all(restored, buf_str(&disk), &diag), OK);
@@ -158,15 +156,13 @@ blocks_round_trip(void **state)
 }
 
 /* A restore of one watched key skips the others and gives the same result. */
-static void
-restore_can_skip_unwatched_keys(void **state)
+TEST(restore_can_skip_unwatched_keys)
 {
 	struct buf disk = { 0 };
 	struct window_store *store = recorded(&disk),
 			    *restored = window_store_new();
 	struct diag diag = { 0 };
 
-	UNUSED(state);
 	window_store_watch_begin(restored);
 	window_store_watch(restored,
 	    &(struct window_watch){ .key = TARGET,
@@ -188,8 +184,7 @@ restore_can_skip_unwatched_keys(void **state)
 }
 
 /* Only changed keys are rewritten, and the new record replaces the old one. */
-static void
-late_report_rewrites_its_block(void **state)
+TEST(late_report_rewrites_its_block)
 {
 	struct buf disk = { 0 }, more = { 0 };
 	struct window_store *store = recorded(&disk),
@@ -200,7 +195,6 @@ late_report_rewrites_its_block(void **state)
 		.sums.requests = 77 } };
 	struct diag diag = { 0 };
 
-	UNUSED(state);
 	assert_int_equal(window_store_write_block(store, &span, true, &more), 0);
 	assert_int_equal(more.len, 0);
 	assert_int_equal(send_report(store, &late, START + SPAN), WINDOW_ACCEPTED);
@@ -218,8 +212,7 @@ late_report_rewrites_its_block(void **state)
 }
 
 /* Simulates a controller that is killed in the middle of an interval and restarts. */
-static void
-open_interval_continues_after_restart(void **state)
+TEST(open_interval_continues_after_restart)
 {
 	struct buf disk = { 0 };
 	struct window_store *store = recorded(&disk),
@@ -230,7 +223,6 @@ open_interval_continues_after_restart(void **state)
 	int64_t s;
 	struct diag diag = { 0 };
 
-	UNUSED(state);
 	for (s = START + SPAN; s < START + SPAN + 4; s++) {
 		report_second(store, s);
 		window_store_tick(store, s + 1);
@@ -258,8 +250,7 @@ open_interval_continues_after_restart(void **state)
 	buf_fini(&disk);
 }
 
-static void
-corrupt_record_leaves_the_store_unchanged(void **state)
+TEST(corrupt_record_leaves_the_store_unchanged)
 {
 	struct buf disk = { 0 };
 	struct window_store *store = recorded(&disk),
@@ -268,7 +259,6 @@ corrupt_record_leaves_the_store_unchanged(void **state)
 	size_t size, i;
 	struct diag diag = { 0 };
 
-	UNUSED(state);
 	assert_int_equal(metric_block_peek(buf_str(&disk), &size, &span, &diag),
 	    OK);
 	assert_int_equal(span.start_s, START);
@@ -293,8 +283,7 @@ corrupt_record_leaves_the_store_unchanged(void **state)
 	buf_fini(&disk);
 }
 
-static void
-minute_block_restores_six_intervals(void **state)
+TEST(minute_block_restores_six_intervals)
 {
 	static struct window_stats is;
 	struct window_store *restored = window_store_new();
@@ -306,7 +295,6 @@ minute_block_restores_six_intervals(void **state)
 	struct diag diag = { 0 };
 	size_t size;
 
-	UNUSED(state);
 	buf_clear(&disk);
 	assert_int_equal(minute.start_s % BLOCK_MINUTE_S, 0);
 	assert_int_equal(window_store_write_block(store, &minute, false, &disk), 2);
@@ -333,8 +321,7 @@ minute_block_restores_six_intervals(void **state)
 	buf_fini(&disk);
 }
 
-static void
-many_keys_take_several_records(void **state)
+TEST(many_keys_take_several_records)
 {
 	enum { KEYS = 3000 };
 	struct window_store *store = window_store_new(),
@@ -345,7 +332,6 @@ many_keys_take_several_records(void **state)
 	char key[32];
 	size_t i;
 
-	UNUSED(state);
 	for (i = 0; i < HIST_BUCKETS; i++)
 		pairs[i] = (struct hist_pair){ (uint16_t)i, 1 };
 	for (i = 0; i < KEYS; i++) {
@@ -373,8 +359,7 @@ many_keys_take_several_records(void **state)
 }
 
 /* A filtered block reveals nothing about other regions. */
-static void
-region_filter_hides_other_keys_and_agents(void **state)
+TEST(region_filter_hides_other_keys_and_agents)
 {
 	static const char *const keys[] = { "eu/a/b/c", "us/a/b/c",
 		"eu/a/b/d" };
@@ -384,7 +369,6 @@ region_filter_hides_other_keys_and_agents(void **state)
 	struct buf disk = { 0 }, part = { 0 };
 	struct diag diag = { 0 };
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(keys); i++)
 		for (size_t a = i; a < i + 2; a++) {
 			const struct metric_bucket bucket = {
@@ -436,21 +420,4 @@ region_filter_hides_other_keys_and_agents(void **state)
 	window_store_free(restored);
 	buf_fini(&disk);
 	buf_fini(&part);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(blocks_round_trip),
-		cmocka_unit_test(restore_can_skip_unwatched_keys),
-		cmocka_unit_test(late_report_rewrites_its_block),
-		cmocka_unit_test(open_interval_continues_after_restart),
-		cmocka_unit_test(corrupt_record_leaves_the_store_unchanged),
-		cmocka_unit_test(minute_block_restores_six_intervals),
-		cmocka_unit_test(many_keys_take_several_records),
-		cmocka_unit_test(region_filter_hides_other_keys_and_agents),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

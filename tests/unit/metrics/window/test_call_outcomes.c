@@ -1,12 +1,6 @@
 /* Tests of per-second call outcomes by circuit generation. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "metrics/window/window.h"
+#include "unit/harness.h"
 
 enum { NOW = 1000000 };
 #define KEY STR("eu/shop/circuit/pay")
@@ -49,13 +43,11 @@ admitted_under(const struct window_store *store, uint64_t generation,
 	return sum;
 }
 
-static void
-calls_are_counted_by_generation(void **state)
+TEST(calls_are_counted_by_generation)
 {
 	struct window_store *store = window_store_new();
 	struct metric_flow flow[2];
 
-	UNUSED(state);
 	admit(store, "a", 1, 7, 100, 0);
 	admit(store, "b", 1, 7, 20, 0);
 	admit(store, "b", 2, 6, 8, 1);
@@ -70,13 +62,11 @@ calls_are_counted_by_generation(void **state)
 }
 
 /* Only the newest generations of a second are kept separately. */
-static void
-generation_order_does_not_matter(void **state)
+TEST(generation_order_does_not_matter)
 {
 	static const uint64_t orders[][5] = { { 1, 2, 3, 4, 5 },
 		{ 5, 4, 3, 2, 1 }, { 3, 5, 1, 4, 2 }, { 4, 1, 5, 2, 3 } };
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(orders); i++) {
 		struct window_store *store = window_store_new();
 
@@ -90,8 +80,7 @@ generation_order_does_not_matter(void **state)
 	}
 }
 
-static void
-plain_counters_match_every_generation(void **state)
+TEST(plain_counters_match_every_generation)
 {
 	struct metric_bucket bucket = { .key = KEY, .start_s = NOW - 1,
 		.sums = { .requests = 10, .errors = 3, .slow = 5,
@@ -99,7 +88,6 @@ plain_counters_match_every_generation(void **state)
 	struct window_store *store = window_store_new();
 	struct metric_flow flow;
 
-	UNUSED(state);
 	send(store, "a", 1, &bucket);
 	assert_int_equal(window_store_flow(store, KEY, 9, NOW - 1, NOW, &flow), 0);
 	assert_int_equal(flow.admitted, 10);
@@ -119,8 +107,7 @@ plain_counters_match_every_generation(void **state)
 
 /* An instance's calls also count for the service, but without the instance
  * circuit's generation. */
-static void
-instance_has_its_own_generations(void **state)
+TEST(instance_has_its_own_generations)
 {
 	const struct window_watch watch = { .key = KEY, .by_instance = true };
 	struct generation_flow entry = { METRIC_INSTANCE_GEN_MIN + 2,
@@ -134,7 +121,6 @@ instance_has_its_own_generations(void **state)
 	struct metric_flow flow;
 	struct str key;
 
-	UNUSED(state);
 	window_store_watch_begin(store);
 	window_store_watch(store, &watch);
 	window_store_watch_end(store);
@@ -168,8 +154,7 @@ parse(struct arena *arena, struct value bucket, struct metric_report *ret)
 	    value_object_from(fields, ARRAY_LEN(fields)), ret, NULL);
 }
 
-static void
-flows_round_trip(void **state)
+TEST(flows_round_trip)
 {
 	struct generation_flow words[] = { { UINT64_MAX, { 8, 7, 1, 2, 3, 4, 6 } },
 		{ 2, { .rejected = METRIC_COUNT_MAX } } };
@@ -178,7 +163,6 @@ flows_round_trip(void **state)
 	struct arena *arena = arena_new();
 	struct metric_report report;
 
-	UNUSED(state);
 	assert_int_equal(parse(arena, metric_bucket_to_value(arena, &bucket),
 	    &report), OK);
 	assert_int_equal(report.buckets[0].n_flows, 2);
@@ -188,18 +172,4 @@ flows_round_trip(void **state)
 	assert_int_equal(parse(arena, metric_bucket_to_value(arena, &bucket),
 	    &report), ERR_INVAL);
 	arena_free(arena);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(calls_are_counted_by_generation),
-		cmocka_unit_test(generation_order_does_not_matter),
-		cmocka_unit_test(plain_counters_match_every_generation),
-		cmocka_unit_test(instance_has_its_own_generations),
-		cmocka_unit_test(flows_round_trip),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -41,8 +41,7 @@ depth(struct window_store *store, unsigned window_s, int64_t at_s)
 	return stats->gauges[0].value;
 }
 
-static void
-values_are_combined_by_the_merge_function(void **state)
+TEST(values_are_combined_by_the_merge_function)
 {
 	static const struct {
 		enum metric_merge merge;
@@ -53,7 +52,6 @@ values_are_combined_by_the_merge_function(void **state)
 		{ METRIC_MERGE_LAST, 9 },
 	};
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(rules); i++) {
 		struct window_store *store = window_store_new();
 
@@ -69,12 +67,10 @@ values_are_combined_by_the_merge_function(void **state)
 	}
 }
 
-static void
-last_value_expires_after_a_minute(void **state)
+TEST(last_value_expires_after_a_minute)
 {
 	struct window_store *store = window_store_new();
 
-	UNUSED(state);
 	watch_gauge(store, METRIC_MERGE_SUM);
 	send_gauge(store, "a", DEPTH, NOW, 20);
 	assert_true(depth(store, 10, NOW + 30) == 20);
@@ -85,12 +81,10 @@ last_value_expires_after_a_minute(void **state)
 }
 
 /* An exporter that lost its connection reports -1. */
-static void
-negative_value_is_ignored(void **state)
+TEST(negative_value_is_ignored)
 {
 	struct window_store *store = window_store_new();
 
-	UNUSED(state);
 	watch_gauge(store, METRIC_MERGE_SUM);
 	send_gauge(store, "a", DEPTH, NOW, -1);
 	assert_true(depth(store, 10, NOW + 1) == -1);
@@ -100,12 +94,10 @@ negative_value_is_ignored(void **state)
 	window_store_free(store);
 }
 
-static void
-unwatched_gauges_are_dropped(void **state)
+TEST(unwatched_gauges_are_dropped)
 {
 	struct window_store *store = window_store_new();
 
-	UNUSED(state);
 	watch_gauge(store, METRIC_MERGE_SUM);
 	send_gauge(store, "a", STR("other"), NOW, 20);
 	assert_true(depth(store, 10, NOW + 1) == -1);
@@ -118,12 +110,10 @@ unwatched_gauges_are_dropped(void **state)
 	window_store_free(store);
 }
 
-static void
-departed_agent_is_excluded(void **state)
+TEST(departed_agent_is_excluded)
 {
 	struct window_store *store = window_store_new();
 
-	UNUSED(state);
 	watch_gauge(store, METRIC_MERGE_SUM);
 	send_gauge(store, "a", DEPTH, NOW, 20);
 	send_gauge(store, "b", DEPTH, NOW, 5);
@@ -132,13 +122,11 @@ departed_agent_is_excluded(void **state)
 	window_store_free(store);
 }
 
-static void
-outlier_agent_is_capped(void **state)
+TEST(outlier_agent_is_capped)
 {
 	static const char *const names[] = { "a", "b", "c", "d" };
 	struct window_store *store = window_store_new();
 
-	UNUSED(state);
 	watch_gauge(store, METRIC_MERGE_SUM);
 	for (size_t i = 0; i < ARRAY_LEN(names); i++)
 		send_gauge(store, names[i], DEPTH, NOW, i == 2 ? 1e15 : 10);
@@ -149,8 +137,7 @@ outlier_agent_is_capped(void **state)
 }
 
 /* Shuffles the reports and sends each twice. */
-static void
-order_does_not_matter(void **state)
+TEST(order_does_not_matter)
 {
 	enum { AGENTS = 6, SECONDS = 40 };
 	static const char *const names[AGENTS] = { "a", "b", "c", "d", "e",
@@ -158,7 +145,6 @@ order_does_not_matter(void **state)
 	struct rng rng;
 	double first = 0;
 
-	UNUSED(state);
 	rng_seed(&rng, 7);
 	for (int round = 0; round < 10; round++) {
 		struct window_store *store = window_store_new();
@@ -197,13 +183,11 @@ order_does_not_matter(void **state)
 }
 
 /* A member may evaluate a tick after later reports have arrived. */
-static void
-age_ignores_order_and_later_samples(void **state)
+TEST(age_ignores_order_and_later_samples)
 {
 	static const int64_t orders[][4] = { { -200, -90, -70, 1 },
 		{ 1, -70, -200, -90 }, { -90, 1, -200, -70 } };
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(orders); i++) {
 		struct window_store *store = window_store_new();
 		struct window_freshness freshness;
@@ -219,22 +203,4 @@ age_ignores_order_and_later_samples(void **state)
 		assert_int_equal(freshness.measures[MEASURE_CPU].sample_s, 0);
 		window_store_free(store);
 	}
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(values_are_combined_by_the_merge_function),
-		cmocka_unit_test(last_value_expires_after_a_minute),
-		cmocka_unit_test(negative_value_is_ignored),
-		cmocka_unit_test(unwatched_gauges_are_dropped),
-		cmocka_unit_test(departed_agent_is_excluded),
-		cmocka_unit_test(
-		    outlier_agent_is_capped),
-		cmocka_unit_test(order_does_not_matter),
-		cmocka_unit_test(age_ignores_order_and_later_samples),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,14 +1,9 @@
 /* Tests of histogram quantile error, thinning and exact merging. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 #include <math.h>
 #include <stdlib.h>
 
 #include "metrics/window/window.h"
+#include "unit/harness.h"
 
 static int
 by_size(const void *a, const void *b)
@@ -25,8 +20,7 @@ latency(struct rng *rng)
 	return exp(rng_double(rng) * log(3.6e9));
 }
 
-static void
-every_quantile_is_within_its_bound(void **state)
+TEST(every_quantile_is_within_its_bound)
 {
 	enum { CALLS = 20000 };
 	double *all = mem_calloc(CALLS, sizeof(*all));
@@ -35,7 +29,6 @@ every_quantile_is_within_its_bound(void **state)
 	size_t i;
 	double q;
 
-	UNUSED(state);
 	rng_seed(&rng, 3);
 	for (i = 0; i < CALLS; i++) {
 		all[i] = latency(&rng);
@@ -52,8 +45,7 @@ every_quantile_is_within_its_bound(void **state)
 }
 
 /* Thinning removes the requested number of samples, in proportion from every bucket. */
-static void
-thinning_preserves_the_distribution(void **state)
+TEST(thinning_preserves_the_distribution)
 {
 	static struct hist hist, own, before;
 	struct hist_cells *cells = NULL;
@@ -61,7 +53,6 @@ thinning_preserves_the_distribution(void **state)
 	uint64_t keep;
 	unsigned i, round;
 
-	UNUSED(state);
 	rng_seed(&rng, 9);
 	for (round = 0; round < 200; round++) {
 		memset(&hist, 0, sizeof(hist));
@@ -94,10 +85,8 @@ thinning_preserves_the_distribution(void **state)
 	}
 }
 
-static void
-out_of_range_latencies_are_clamped(void **state)
+TEST(out_of_range_latencies_are_clamped)
 {
-	UNUSED(state);
 	assert_int_equal(hist_index(0), 0);
 	assert_int_equal(hist_index(-5), 0);
 	assert_int_equal(hist_index((double)NAN), 0);
@@ -108,15 +97,13 @@ out_of_range_latencies_are_clamped(void **state)
 	assert_true(hist_quantile(&(struct hist){ 0 }, 0.5) == 0);
 }
 
-static void
-merging_is_exact_in_any_order(void **state)
+TEST(merging_is_exact_in_any_order)
 {
 	struct hist_cells *cells = NULL, *half = NULL;
 	struct hist dense = { 0 }, back = { 0 };
 	struct rng rng;
 	int round;
 
-	UNUSED(state);
 	rng_seed(&rng, 4);
 	for (round = 0; round < 500; round++) {
 		struct hist_pair pairs[20];
@@ -147,17 +134,4 @@ merging_is_exact_in_any_order(void **state)
 	assert_memory_equal(&dense, &back, offsetof(struct hist, from));
 	mem_free(cells);
 	mem_free(half);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(every_quantile_is_within_its_bound),
-		cmocka_unit_test(thinning_preserves_the_distribution),
-		cmocka_unit_test(out_of_range_latencies_are_clamped),
-		cmocka_unit_test(merging_is_exact_in_any_order),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -33,12 +33,10 @@ rate(struct window_store *store, unsigned window_s, int64_t at_s, bool all)
 	    all) + 0.5);
 }
 
-static void
-missing_agent_is_imputed_at_its_mean(void **state)
+TEST(missing_agent_is_imputed_at_its_mean)
 {
 	struct window_store *store = watched();
 
-	UNUSED(state);
 	calls(store, "a", BEGIN, OUTAGE, 100);
 	calls(store, "b", BEGIN, OUTAGE - 70, 10);
 	calls(store, "b", OUTAGE - 70, OUTAGE, 50);
@@ -58,12 +56,10 @@ missing_agent_is_imputed_at_its_mean(void **state)
 	window_store_free(store);
 }
 
-static void
-past_outage_is_imputed(void **state)
+TEST(past_outage_is_imputed)
 {
 	struct window_store *store = watched();
 
-	UNUSED(state);
 	calls(store, "a", BEGIN, OUTAGE + 60, 100);
 	calls(store, "b", BEGIN, OUTAGE, 50);
 	calls(store, "b", OUTAGE + 20, OUTAGE + 60, 50);
@@ -73,12 +69,10 @@ past_outage_is_imputed(void **state)
 	window_store_free(store);
 }
 
-static void
-idle_and_departed_agents_are_not_imputed(void **state)
+TEST(idle_and_departed_agents_are_not_imputed)
 {
 	struct window_store *store = watched();
 
-	UNUSED(state);
 	calls(store, "a", BEGIN, OUTAGE + 60, 100);
 	calls(store, "b", BEGIN, OUTAGE, 50);
 	calls(store, "b", OUTAGE, OUTAGE + 60, 0);
@@ -88,12 +82,10 @@ idle_and_departed_agents_are_not_imputed(void **state)
 	window_store_free(store);
 }
 
-static void
-controller_gaps_are_not_imputed(void **state)
+TEST(controller_gaps_are_not_imputed)
 {
 	struct window_store *store = watched();
 
-	UNUSED(state);
 	for (int64_t s = BEGIN; s < OUTAGE + 60; s++) {
 		if (s >= OUTAGE && s < OUTAGE + 30)
 			continue;
@@ -104,13 +96,11 @@ controller_gaps_are_not_imputed(void **state)
 	window_store_free(store);
 }
 
-static void
-imputed_calls_are_capped(void **state)
+TEST(imputed_calls_are_capped)
 {
 	static const char *const names[] = { "a", "b", "c" };
 	struct window_store *store = watched();
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(names); i++)
 		calls(store, names[i], BEGIN, OUTAGE + 100, 10);
 	calls(store, "liar", BEGIN, OUTAGE, 100000);
@@ -119,15 +109,13 @@ imputed_calls_are_capped(void **state)
 	window_store_free(store);
 }
 
-static void
-imputation_survives_a_restart(void **state)
+TEST(imputation_survives_a_restart)
 {
 	struct window_store *store = watched(), *later = watched();
 	struct buf disk = { 0 };
 	struct diag diag;
 	struct block_span span;
 
-	UNUSED(state);
 	for (int64_t s = BEGIN; s < OUTAGE + 100; s++) {
 		calls(store, "a", s, s + 1, 100);
 		calls(store, "b", s, s + (s < OUTAGE), 50);
@@ -173,13 +161,11 @@ send_gauge(struct window_store *store, const char *agent, int64_t from_s,
 	}
 }
 
-static void
-gauge_sum_imputes_the_last_values(void **state)
+TEST(gauge_sum_imputes_the_last_values)
 {
 	struct window_store *store = watched();
 	struct window_stats *stats;
 
-	UNUSED(state);
 	send_gauge(store, "a", BEGIN, OUTAGE + 30, 30);
 	send_gauge(store, "b", BEGIN, OUTAGE, 7);
 	stats = read_window(store, TARGET, 60, OUTAGE + 30);
@@ -192,13 +178,11 @@ gauge_sum_imputes_the_last_values(void **state)
 	window_store_free(store);
 }
 
-static void
-gauge_of_a_failed_source_is_imputed(void **state)
+TEST(gauge_of_a_failed_source_is_imputed)
 {
 	const struct metric_gauge depth = { STR("depth"), 40 };
 	struct window_store *store = watched();
 
-	UNUSED(state);
 	for (int64_t s = BEGIN; s < OUTAGE + WINDOW_EXPECTED_S + 5; s++) {
 		struct report_spec spec = { .agent = "a", .epoch = 1, .seq = (uint64_t)s,
 			.bucket = { .key = TARGET, .start_s = s, .gauges = &depth,
@@ -212,22 +196,4 @@ gauge_of_a_failed_source_is_imputed(void **state)
 		    (s < OUTAGE + WINDOW_EXPECTED_S - 1 ? 80 : 40));
 	}
 	window_store_free(store);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(missing_agent_is_imputed_at_its_mean),
-		cmocka_unit_test(past_outage_is_imputed),
-		cmocka_unit_test(idle_and_departed_agents_are_not_imputed),
-		cmocka_unit_test(
-		    controller_gaps_are_not_imputed),
-		cmocka_unit_test(imputed_calls_are_capped),
-		cmocka_unit_test(imputation_survives_a_restart),
-		cmocka_unit_test(gauge_sum_imputes_the_last_values),
-		cmocka_unit_test(gauge_of_a_failed_source_is_imputed),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,14 +1,9 @@
 /* Tests the metric buckets: every outcome is flushed exactly once, after its
  * second has ended. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
 
-#include <cmocka.h>
-
 #include "metrics/window/metric_buckets.h"
+#include "unit/harness.h"
 
 #define KEY STR("eu/shop/circuit/payments")
 
@@ -31,14 +26,12 @@ add(struct buckets *set, struct outcome outcome, int64_t now_s)
 	assert_true(buckets_add_outcome(set, KEY, &outcome, now_s));
 }
 
-static void
-a_bucket_is_closed_once_when_its_second_is_over(void **state)
+TEST(a_bucket_is_closed_once_when_its_second_is_over)
 {
 	struct buckets *set = buckets_new();
 	struct arena *arena = arena_new();
 	struct value buckets;
 
-	UNUSED(state);
 	add(set, (struct outcome){ .duration_ms = 4 }, 100);
 	assert_int_equal(buckets_flush(set, arena, 100).len, 0);
 	add(set, (struct outcome){ .duration_ms = 4, .error = true,
@@ -58,14 +51,12 @@ a_bucket_is_closed_once_when_its_second_is_over(void **state)
 	buckets_free(set);
 }
 
-static void
-rejections_and_health_checks_are_no_requests(void **state)
+TEST(rejections_and_health_checks_are_no_requests)
 {
 	struct buckets *set = buckets_new();
 	struct arena *arena = arena_new();
 	struct value bucket;
 
-	UNUSED(state);
 	add(set, (struct outcome){ .duration_ms = -1, .rejected = true,
 	    .error = true, .count = 5 }, 100);
 	add(set, (struct outcome){ .duration_ms = 9, .health = true,
@@ -80,14 +71,12 @@ rejections_and_health_checks_are_no_requests(void **state)
 	buckets_free(set);
 }
 
-static void
-probes_are_counted_for_the_newest_generation(void **state)
+TEST(probes_are_counted_for_the_newest_generation)
 {
 	struct buckets *set = buckets_new();
 	struct arena *arena = arena_new();
 	struct value bucket;
 
-	UNUSED(state);
 	buckets_add_probes(set, KEY, 7, 5, 0, 100);
 	buckets_add_probes(set, KEY, 8, 0, 1, 100);
 	buckets_add_probes(set, KEY, 8, 1, 0, 100);
@@ -117,13 +106,11 @@ flush_flows(struct arena *arena, struct buckets *set, int64_t now_s)
 	return json;
 }
 
-static void
-flows_are_reported_by_generation(void **state)
+TEST(flows_are_reported_by_generation)
 {
 	struct buckets *set = buckets_new();
 	struct arena *arena = arena_new();
 
-	UNUSED(state);
 	buckets_add_admitted(set, KEY, 3, 10, 100);
 	add(set, (struct outcome){ .admission_counted = true, .generation = 3,
 	    .count = 4, .duration_ms = 1 }, 100);
@@ -155,15 +142,13 @@ flows_are_reported_by_generation(void **state)
 	buckets_free(set);
 }
 
-static void
-idle_key_is_reported_until_evicted(void **state)
+TEST(idle_key_is_reported_until_evicted)
 {
 	struct buckets *set = buckets_new();
 	struct arena *arena = arena_new();
 	struct value buckets;
 	int64_t now;
 
-	UNUSED(state);
 	add(set, (struct outcome){ .duration_ms = 1 }, 100);
 	for (now = 101; now < 700; now++) {
 		buckets = buckets_flush(set, arena, now);
@@ -177,8 +162,7 @@ idle_key_is_reported_until_evicted(void **state)
 }
 
 /* An idle target only scales in while its idleness is reported. */
-static void
-idle_target_is_reported_for_days(void **state)
+TEST(idle_target_is_reported_for_days)
 {
 	const struct outcome outcome = { .duration_ms = 4, .count = 1 };
 	struct buckets *set = buckets_new();
@@ -186,7 +170,6 @@ idle_target_is_reported_for_days(void **state)
 	struct value buckets;
 	char name[40];
 
-	UNUSED(state);
 	assert_true(buckets_add_outcome(set, STR("eu/shop/deployment/web"),
 	    &outcome, 100));
 	for (int64_t s = 101; s < 5 * 86400; s += 7200)
@@ -209,14 +192,12 @@ idle_target_is_reported_for_days(void **state)
 	buckets_free(set);
 }
 
-static void
-backward_clock_step_does_not_stall_flush(void **state)
+TEST(backward_clock_step_does_not_stall_flush)
 {
 	struct buckets *set = buckets_new();
 	struct arena *arena = arena_new();
 	struct value buckets;
 
-	UNUSED(state);
 	add(set, (struct outcome){ .duration_ms = 1 }, 5000);
 	add(set, (struct outcome){ .duration_ms = 1 }, 1000);
 	IGNORE_RESULT(buckets_flush(set, arena, 1001).len);
@@ -229,15 +210,13 @@ backward_clock_step_does_not_stall_flush(void **state)
 	buckets_free(set);
 }
 
-static void
-number_of_keys_is_limited(void **state)
+TEST(number_of_keys_is_limited)
 {
 	struct buckets *set = buckets_new();
 	struct outcome outcome = { .duration_ms = 1, .count = 1 };
 	char key[32];
 	int i, accepted = 0;
 
-	UNUSED(state);
 	for (i = 0; i < BUCKETS_KEYS_MAX + 10; i++) {
 		IGNORE_RESULT(snprintf(key, sizeof(key), "key-%d", i));
 		accepted += buckets_add_outcome(set, str_from_c(key),
@@ -249,15 +228,13 @@ number_of_keys_is_limited(void **state)
 	buckets_free(set);
 }
 
-static void
-namespace_gets_only_its_share_of_keys(void **state)
+TEST(namespace_gets_only_its_share_of_keys)
 {
 	struct buckets *set = buckets_new();
 	struct arena *arena = arena_new();
 	const struct outcome outcome = { .duration_ms = -1, .count = 1 };
 	int n = 0;
 
-	UNUSED(state);
 	while (buckets_add_outcome(set,
 	    str_from_c(arena_printf(arena, "eu/blog/circuit/db@%d", n)), &outcome, 1))
 		n++;
@@ -270,14 +247,12 @@ namespace_gets_only_its_share_of_keys(void **state)
 	buckets_free(set);
 }
 
-static void
-idle_target_outlasts_the_keys_of_another_namespace(void **state)
+TEST(idle_target_outlasts_the_keys_of_another_namespace)
 {
 	struct buckets *set = buckets_new();
 	struct arena *arena = arena_new();
 	const struct outcome outcome = { .duration_ms = -1, .count = 1 };
 
-	UNUSED(state);
 	assert_true(buckets_add_outcome(set, STR("eu/shop/deployment/web"), &outcome, 1));
 	for (int i = 0; i < BUCKETS_MANY_KEYS; i++)
 		assert_true(buckets_add_outcome(set,
@@ -289,8 +264,7 @@ idle_target_outlasts_the_keys_of_another_namespace(void **state)
 }
 
 /* One process reports billions of calls. */
-static void
-large_counts_cannot_starve_single_calls(void **state)
+TEST(large_counts_cannot_starve_single_calls)
 {
 	struct buckets *set = buckets_new();
 	struct outcome outcome = { .duration_ms = 1,
@@ -298,7 +272,6 @@ large_counts_cannot_starve_single_calls(void **state)
 	uint64_t accepted = 0;
 	int i;
 
-	UNUSED(state);
 	for (i = 0; i < 2000; i++)
 		accepted += buckets_add_outcome(set, KEY, &outcome, 1);
 	assert_int_equal(accepted * OUTCOME_COUNT_MAX, METRIC_COUNT_MAX / 2);
@@ -312,12 +285,10 @@ large_counts_cannot_starve_single_calls(void **state)
 }
 
 /* Checks conservation under random flushes and clock jumps. */
-static void
-every_outcome_is_flushed_once(void **state)
+TEST(every_outcome_is_flushed_once)
 {
 	uint64_t seed;
 
-	UNUSED(state);
 	for (seed = 1; seed <= 50; seed++) {
 		struct buckets *set = buckets_new();
 		struct arena *arena = arena_new();
@@ -446,10 +417,26 @@ path_rate(struct path *p, unsigned window_s)
 	return path_metric(p, window_s, "request_rate", 1);
 }
 
-static void
-failed_source_never_lowers_the_rate(void **state)
+/* Timers fire up to 3 ms late here, which would add up without a correction. */
+TEST(flushes_move_to_the_start_of_each_second)
 {
-	UNUSED(state);
+	for (uint64_t seed = 0; seed < 1000; seed++) {
+		int64_t now_ms = 100000 + (int64_t)(seed * 37 % 997);
+
+		for (int64_t i = 1; i < 500; i++) {
+			uint64_t delay_ms = buckets_flush_delay_ms(now_ms * NS_PER_MS, seed);
+
+			assert_in_range(delay_ms, 900, 1100);
+			now_ms += (int64_t)delay_ms + i % 4;
+			assert_int_equal(now_ms / 1000, 100 + i);
+			if (i > 10)
+				assert_in_range(now_ms % 1000, 20 + seed % 300, 23 + seed % 300);
+		}
+	}
+}
+
+TEST(failed_source_never_lowers_the_rate)
+{
 	for (int survivor = DOWN; survivor <= 50; survivor += 51) {
 		struct path p = path_begin();
 
@@ -474,12 +461,10 @@ failed_source_never_lowers_the_rate(void **state)
 	}
 }
 
-static void
-source_with_constant_counters_is_idle(void **state)
+TEST(source_with_constant_counters_is_idle)
 {
 	struct path p = path_begin();
 
-	UNUSED(state);
 	path_run(&p, 60, 50, 50);
 	path_run(&p, 30, DOWN, 50);
 	path_run(&p, 60, 0, 0);
@@ -487,12 +472,10 @@ source_with_constant_counters_is_idle(void **state)
 	path_end(&p);
 }
 
-static void
-removed_replica_leaves_no_gap(void **state)
+TEST(removed_replica_leaves_no_gap)
 {
 	struct path p = path_begin();
 
-	UNUSED(state);
 	path_run(&p, 60, 50, 50);
 	for (int s = 0; s < 30; s++) {
 		path_run(&p, 1, DOWN, 100);
@@ -506,12 +489,10 @@ removed_replica_leaves_no_gap(void **state)
 	path_end(&p);
 }
 
-static void
-partial_loss_expires_and_total_loss_does_not(void **state)
+TEST(partial_loss_expires_and_total_loss_does_not)
 {
 	struct path p = path_begin();
 
-	UNUSED(state);
 	path_run(&p, 60, 50, 50);
 	path_run(&p, WINDOW_EXPECTED_S - 10, DOWN, 50);
 	assert_int_equal(path_rate(&p, 60), DOWN);
@@ -522,12 +503,10 @@ partial_loss_expires_and_total_loss_does_not(void **state)
 	path_end(&p);
 }
 
-static void
-rate_starts_with_the_first_counts(void **state)
+TEST(rate_starts_with_the_first_counts)
 {
 	struct path p = path_begin();
 
-	UNUSED(state);
 	path_run(&p, 30, DOWN, DOWN);
 	assert_int_equal(path_rate(&p, 300), DOWN);
 	for (int s = 1; s < 20; s++) {
@@ -537,12 +516,10 @@ rate_starts_with_the_first_counts(void **state)
 	path_end(&p);
 }
 
-static void
-statsd_is_lost_after_three_of_its_pauses(void **state)
+TEST(statsd_is_lost_after_three_of_its_pauses)
 {
 	struct path p = path_begin();
 
-	UNUSED(state);
 	for (int s = 0; s < 180; s++) {
 		path_count(&p, STR(TARGET), s < 120 && s % 10 == 0 ? 100 : DOWN, false);
 		path_step(&p);
@@ -558,13 +535,11 @@ statsd_is_lost_after_three_of_its_pauses(void **state)
 	path_end(&p);
 }
 
-static void
-rejections_alone_do_not_measure_a_target(void **state)
+TEST(rejections_alone_do_not_measure_a_target)
 {
 	static struct window_stats stats;
 	struct path p = path_begin();
 
-	UNUSED(state);
 	for (int s = 0; s < 60; s++) {
 		buckets_add_rejected(p.set, STR(TARGET), 300, p.now_s);
 		if (s >= 20)
@@ -580,12 +555,10 @@ rejections_alone_do_not_measure_a_target(void **state)
 	path_end(&p);
 }
 
-static void
-p99_above_the_highest_bound_is_flagged(void **state)
+TEST(p99_above_the_highest_bound_is_flagged)
 {
 	static struct window_stats stats;
 
-	UNUSED(state);
 	for (uint32_t slow = 1; slow <= 50; slow += 49) {
 		const struct hist_pair latency[] = { { 400, 1000 }, { 402, slow } };
 		struct path p = path_begin();
@@ -598,55 +571,4 @@ p99_above_the_highest_bound_is_flagged(void **state)
 		assert_int_equal(stats.p99_overflows, slow == 50);
 		path_end(&p);
 	}
-}
-
-/* Timers fire up to 3 ms late here, which would add up without a correction. */
-static void
-flushes_move_to_the_start_of_each_second(void **state)
-{
-	UNUSED(state);
-	for (uint64_t seed = 0; seed < 1000; seed++) {
-		int64_t now_ms = 100000 + (int64_t)(seed * 37 % 997);
-
-		for (int64_t i = 1; i < 500; i++) {
-			uint64_t delay_ms = buckets_flush_delay_ms(now_ms * NS_PER_MS, seed);
-
-			assert_in_range(delay_ms, 900, 1100);
-			now_ms += (int64_t)delay_ms + i % 4;
-			assert_int_equal(now_ms / 1000, 100 + i);
-			if (i > 10)
-				assert_in_range(now_ms % 1000, 20 + seed % 300, 23 + seed % 300);
-		}
-	}
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(
-		    a_bucket_is_closed_once_when_its_second_is_over),
-		cmocka_unit_test(rejections_and_health_checks_are_no_requests),
-		cmocka_unit_test(probes_are_counted_for_the_newest_generation),
-		cmocka_unit_test(flows_are_reported_by_generation),
-		cmocka_unit_test(idle_key_is_reported_until_evicted),
-		cmocka_unit_test(idle_target_is_reported_for_days),
-		cmocka_unit_test(backward_clock_step_does_not_stall_flush),
-		cmocka_unit_test(number_of_keys_is_limited),
-		cmocka_unit_test(namespace_gets_only_its_share_of_keys),
-		cmocka_unit_test(idle_target_outlasts_the_keys_of_another_namespace),
-		cmocka_unit_test(large_counts_cannot_starve_single_calls),
-		cmocka_unit_test(every_outcome_is_flushed_once),
-		cmocka_unit_test(flushes_move_to_the_start_of_each_second),
-		cmocka_unit_test(failed_source_never_lowers_the_rate),
-		cmocka_unit_test(source_with_constant_counters_is_idle),
-		cmocka_unit_test(removed_replica_leaves_no_gap),
-		cmocka_unit_test(partial_loss_expires_and_total_loss_does_not),
-		cmocka_unit_test(rate_starts_with_the_first_counts),
-		cmocka_unit_test(statsd_is_lost_after_three_of_its_pauses),
-		cmocka_unit_test(rejections_alone_do_not_measure_a_target),
-		cmocka_unit_test(p99_above_the_highest_bound_is_flagged),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,12 +1,6 @@
 /* Tests the prefix sum ring against brute-force sums. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "metrics/window/prefix_sum.h"
+#include "unit/harness.h"
 
 enum { STEPS = 4000 };
 
@@ -28,8 +22,7 @@ add(struct prefix *ring, int64_t step, uint64_t n)
 }
 
 /* Covers jumps, late steps, replaced steps, wraparound at every width, and resizing. */
-static void
-spans_equal_brute_force(void **state)
+TEST(spans_equal_brute_force)
 {
 	static uint64_t all[STEPS + 200];
 	struct prefix ring = { 0 };
@@ -37,7 +30,6 @@ spans_equal_brute_force(void **state)
 	int64_t head = 1, kept = 1;
 	uint64_t seed;
 
-	UNUSED(state);
 	for (seed = 0; seed < 64; seed++) {
 		memset(all, 0, sizeof(all));
 		rng_seed(&rng, seed);
@@ -73,12 +65,22 @@ spans_equal_brute_force(void **state)
 	}
 }
 
-static void
-empty_ring_sums_to_zero(void **state)
+TEST(columns_are_as_wide_as_their_totals)
 {
 	struct prefix ring;
 
-	UNUSED(state);
+	prefix_init(&ring, 99, 3);
+	for (int64_t step = 1; step < STEPS; step++)
+		add(&ring, step, 2000);
+	assert_int_equal(prefix_bytes(&ring), 100 * 3);
+	assert_int_equal(span(&ring, 1, STEPS), 99 * 2000);
+	prefix_fini(&ring);
+}
+
+TEST(empty_ring_sums_to_zero)
+{
+	struct prefix ring;
+
 	prefix_init(&ring, 3, 3);
 	assert_false(prefix_has(&ring, 0));
 	assert_false(prefix_has(&ring, 1));
@@ -91,30 +93,4 @@ empty_ring_sums_to_zero(void **state)
 	assert_int_equal(span(&ring, 1, 1000), 2);
 	prefix_fini(&ring);
 	prefix_fini(&ring); /* A second call is harmless. */
-}
-
-static void
-columns_are_as_wide_as_their_totals(void **state)
-{
-	struct prefix ring;
-
-	UNUSED(state);
-	prefix_init(&ring, 99, 3);
-	for (int64_t step = 1; step < STEPS; step++)
-		add(&ring, step, 2000);
-	assert_int_equal(prefix_bytes(&ring), 100 * 3);
-	assert_int_equal(span(&ring, 1, STEPS), 99 * 2000);
-	prefix_fini(&ring);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(spans_equal_brute_force),
-		cmocka_unit_test(columns_are_as_wide_as_their_totals),
-		cmocka_unit_test(empty_ring_sums_to_zero),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

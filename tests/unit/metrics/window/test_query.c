@@ -85,14 +85,12 @@ report_calls(struct window_store *store, struct rng *rng, unsigned kind,
 		}
 }
 
-static void
-percentiles_of_the_fleet_are_within_their_bound(void **state)
+TEST(percentiles_of_the_fleet_are_within_their_bound)
 {
 	static double all[CALLS];
 	struct rng rng;
 	uint64_t seed;
 
-	UNUSED(state);
 	for (seed = 0; seed < 60; seed++) {
 		struct window_store *store = window_store_new();
 		struct window_stats *stats;
@@ -119,8 +117,7 @@ percentiles_of_the_fleet_are_within_their_bound(void **state)
 
 /* -- Counters -- */
 
-static void
-rejections_and_health_checks_are_not_requests(void **state)
+TEST(rejections_and_health_checks_are_not_requests)
 {
 	struct window_store *store = window_store_new();
 	struct report_spec spec = { .agent = "a", .epoch = 1, .bucket = {
@@ -128,7 +125,6 @@ rejections_and_health_checks_are_not_requests(void **state)
 		.errors = 4, .slow = 3, .rejected = 500, .health = 60 } } };
 	struct window_stats *stats;
 
-	UNUSED(state);
 	assert_int_equal(send_report(store, &spec, NOW + 1), WINDOW_ACCEPTED);
 	stats = read_window(store, CIRCUIT, 30, NOW + 1);
 	assert_int_equal(stats->sums.requests, 10);
@@ -168,15 +164,13 @@ store_with_outlier(size_t n, struct str key, int64_t seconds, uint64_t requests,
 	return store;
 }
 
-static void
-outlier_among_four_agents_is_capped(void **state)
+TEST(outlier_among_four_agents_is_capped)
 {
 	static const uint64_t outliers[] = { 31, 1000, 1000000000 };
 	static const unsigned windows[] = { 10, 60, 120, 600 };
 	const struct str keys[] = { TARGET, CIRCUIT };
 	size_t i, k, w;
 
-	UNUSED(state);
 	for (i = 0; i < ARRAY_LEN(outliers); i++)
 		for (k = 0; k < ARRAY_LEN(keys); k++) {
 			struct window_store *store = store_with_outlier(4,
@@ -203,14 +197,12 @@ outlier_among_four_agents_is_capped(void **state)
 }
 
 /* Latencies without a request count are capped too. */
-static void
-latencies_without_requests_are_capped(void **state)
+TEST(latencies_without_requests_are_capped)
 {
 	struct window_store *store = window_store_new();
 	struct window_stats *stats;
 	unsigned a;
 
-	UNUSED(state);
 	for (a = 0; a < 4; a++) {
 		struct hist_pair pair = { a == 2 ? 1000 : 100,
 			a == 2 ? 1000000000 : 10 };
@@ -235,13 +227,11 @@ latencies_without_requests_are_capped(void **state)
 	window_store_free(store);
 }
 
-static void
-fair_share_or_small_fleet_is_not_capped(void **state)
+TEST(fair_share_or_small_fleet_is_not_capped)
 {
 	struct window_store *store = store_with_outlier(4, TARGET, 60, 30, 0.5);
 	struct window_stats *stats = read_window(store, TARGET, 60, NOW);
 
-	UNUSED(state);
 	assert_null(stats->capped);
 	assert_int_equal(stats->sums.requests, 60 * 60);
 	window_store_free(store);
@@ -327,15 +317,13 @@ assert_bounded(const struct hist *got, const struct hist *honest, uint64_t seed)
 	}
 }
 
-static void
-outlier_has_bounded_effect_on_percentiles(void **state)
+TEST(outlier_has_bounded_effect_on_percentiles)
 {
 	static const unsigned windows[4] = { 10, 60, 120, 600 };
 	static struct second all[OLD_S * HOT_AGENTS];
 	static struct hist honest, first[4];
 	uint64_t seed;
 
-	UNUSED(state);
 	for (seed = 0; seed < 30; seed++) {
 		struct window_store *store = window_store_new(),
 				    *late = window_store_new();
@@ -392,17 +380,46 @@ outlier_has_bounded_effect_on_percentiles(void **state)
 	}
 }
 
+/* The cap applies to the whole window, not to each interval. */
+TEST(latencies_are_capped_by_the_window)
+{
+	struct window_store *store = window_store_new();
+	struct window_stats *stats;
+	int64_t s;
+	unsigned a;
+
+	for (s = NOW - 60; s < NOW; s++)
+		for (a = 0; a < 4; a++) {
+			bool its = s < NOW - 50;
+			struct second second = { .agent = a, .at = s, .n = 1,
+				.pairs = { { (uint16_t)(a == 0 ? 900 : 100),
+				its == (a == 0) ? 10 : 1 } } };
+
+			second_send(store, &second, s + 1);
+		}
+	/* The agent has 100 against 30 samples, then 50 against 1500, so it is
+	 * not capped. */
+	stats = read_window(store, TARGET, 60, NOW);
+	assert_null(stats->capped);
+	assert_int_equal(stats->latency.total, 100 + 30 + 50 + 1500);
+	assert_int_equal(stats->latency.counts[900], 150);
+	/* It does dominate a window of only the first interval. */
+	stats = read_window(store, TARGET, 10, NOW - 50);
+	assert_string_equal(stats->capped, "a0");
+	assert_int_equal(stats->latency.counts[900], 30);
+	assert_int_equal(stats->latency.counts[100], 30);
+	window_store_free(store);
+}
+
 /* While the dominant agent changes, the rolling histogram must equal one merged
  * from its intervals. */
-static void
-rolling_cap_equals_recomputed_cap(void **state)
+TEST(rolling_cap_equals_recomputed_cap)
 {
 	static const unsigned windows[] = { 30, 90, 120, 300 }, keep = 310;
 	static struct window_stats moved;
 	unsigned n_capped = 0;
 	uint64_t seed;
 
-	UNUSED(state);
 	for (seed = 0; seed < 8; seed++) {
 		struct window_store *store = window_store_new(),
 				    *reference = window_store_new();
@@ -444,39 +461,6 @@ rolling_cap_equals_recomputed_cap(void **state)
 	assert_in_range(n_capped, 500, 5000);
 }
 
-/* The cap applies to the whole window, not to each interval. */
-static void
-latencies_are_capped_by_the_window(void **state)
-{
-	struct window_store *store = window_store_new();
-	struct window_stats *stats;
-	int64_t s;
-	unsigned a;
-
-	UNUSED(state);
-	for (s = NOW - 60; s < NOW; s++)
-		for (a = 0; a < 4; a++) {
-			bool its = s < NOW - 50;
-			struct second second = { .agent = a, .at = s, .n = 1,
-				.pairs = { { (uint16_t)(a == 0 ? 900 : 100),
-				its == (a == 0) ? 10 : 1 } } };
-
-			second_send(store, &second, s + 1);
-		}
-	/* The agent has 100 against 30 samples, then 50 against 1500, so it is
-	 * not capped. */
-	stats = read_window(store, TARGET, 60, NOW);
-	assert_null(stats->capped);
-	assert_int_equal(stats->latency.total, 100 + 30 + 50 + 1500);
-	assert_int_equal(stats->latency.counts[900], 150);
-	/* It does dominate a window of only the first interval. */
-	stats = read_window(store, TARGET, 10, NOW - 50);
-	assert_string_equal(stats->capped, "a0");
-	assert_int_equal(stats->latency.counts[900], 30);
-	assert_int_equal(stats->latency.counts[100], 30);
-	window_store_free(store);
-}
-
 /* -- Gaps -- */
 
 static void
@@ -492,12 +476,10 @@ known(struct window_store *store, unsigned window_s, int64_t at_s)
 	return read_window(store, TARGET, window_s, at_s)->known_s;
 }
 
-static void
-seconds_without_ticks_are_gaps(void **state)
+TEST(seconds_without_ticks_are_gaps)
 {
 	struct window_store *store = window_store_new();
 
-	UNUSED(state);
 	tick_range(store, NOW, NOW + 30);
 	assert_int_equal(known(store, 60, NOW + 30), 31);
 	assert_false(window_is_complete(read_window(store, TARGET, 60, NOW + 30)));
@@ -518,14 +500,12 @@ seconds_without_ticks_are_gaps(void **state)
 }
 
 /* A gap is covered once half of the agents deliver their backlog for it. */
-static void
-late_reports_cover_a_gap(void **state)
+TEST(late_reports_cover_a_gap)
 {
 	struct window_store *store = window_store_new();
 	int64_t s;
 	unsigned a;
 
-	UNUSED(state);
 	tick_range(store, NOW - 100, NOW);
 	for (a = 0; a < 4; a++)
 		send_calls(store, (const char *[]){ "a", "b", "c", "d" }[a],
@@ -551,14 +531,12 @@ late_reports_cover_a_gap(void **state)
 }
 
 /* Data from the future would block new buckets, so it is discarded. */
-static void
-clock_rewind_discards_all_data(void **state)
+TEST(clock_rewind_discards_all_data)
 {
 	struct window_store *store = window_store_new();
 	struct window_stats *stats;
 	int64_t s;
 
-	UNUSED(state);
 	for (s = NOW; s < NOW + 100; s++) {
 		send_calls(store, "a", CIRCUIT, s, 10, 0);
 		window_store_tick(store, s + 1);
@@ -582,15 +560,13 @@ clock_rewind_discards_all_data(void **state)
 	window_store_free(store);
 }
 
-static void
-rates_use_only_covered_seconds(void **state)
+TEST(rates_use_only_covered_seconds)
 {
 	struct arena *arena = arena_new();
 	struct window_stats stats = { .window_s = 60, .known_s = 50,
 		.known = true, .sums.requests = 500 };
 	struct buf out = { 0 };
 
-	UNUSED(state);
 	value_to_json(*value_object_get_c(window_stats_to_value(arena, &stats),
 	    "request_rate"), JSON_COMPACT, &out);
 	buf_add_byte(&out, ' ');
@@ -600,29 +576,4 @@ rates_use_only_covered_seconds(void **state)
 	assert_string_equal(buf_cstr(&out), "10 16.6667");
 	buf_fini(&out);
 	arena_free(arena);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(
-		    percentiles_of_the_fleet_are_within_their_bound),
-		cmocka_unit_test(rejections_and_health_checks_are_not_requests),
-		cmocka_unit_test(
-		    outlier_among_four_agents_is_capped),
-		cmocka_unit_test(latencies_without_requests_are_capped),
-		cmocka_unit_test(fair_share_or_small_fleet_is_not_capped),
-		cmocka_unit_test(
-		    outlier_has_bounded_effect_on_percentiles),
-		cmocka_unit_test(latencies_are_capped_by_the_window),
-		cmocka_unit_test(rolling_cap_equals_recomputed_cap),
-		cmocka_unit_test(
-		    seconds_without_ticks_are_gaps),
-		cmocka_unit_test(late_reports_cover_a_gap),
-		cmocka_unit_test(clock_rewind_discards_all_data),
-		cmocka_unit_test(rates_use_only_covered_seconds),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -29,8 +29,7 @@ round_trip(struct arena *arena, struct value recording)
 	return back;
 }
 
-static void
-replay_returns_the_recorded_results(void **state)
+TEST(replay_returns_the_recorded_results)
 {
 	struct arena *arena = arena_new();
 	struct window_store *stores[2] = { busy_store() };
@@ -40,7 +39,6 @@ replay_returns_the_recorded_results(void **state)
 	struct str names[2][4];
 	struct window_streak streaks[2][4];
 
-	UNUSED(state);
 	window_store_record_begin(stores[0], arena, 0);
 	for (size_t i = 0; i < 2; i++) {
 		struct window_stats *stats = read_window(stores[i], CIRCUIT, 30,
@@ -81,13 +79,11 @@ replay_returns_the_recorded_results(void **state)
 	arena_free(arena);
 }
 
-static void
-unrecorded_query_is_reported(void **state)
+TEST(unrecorded_query_is_reported)
 {
 	struct arena *arena = arena_new();
 	struct window_store *store = busy_store(), *replay;
 
-	UNUSED(state);
 	window_store_record_begin(store, arena, 0);
 	IGNORE_RESULT(read_window(store, CIRCUIT, 30, NOW));
 	replay = window_store_from_recording(arena, window_store_record_end(store));
@@ -101,8 +97,7 @@ unrecorded_query_is_reported(void **state)
 }
 
 /* The replayed p99 is identical, also after discounting the worst calls. */
-static void
-slowest_calls_are_recorded_exactly(void **state)
+TEST(slowest_calls_are_recorded_exactly)
 {
 	enum { WORST = 3 };
 	static struct window_stats stats[2];
@@ -115,7 +110,6 @@ slowest_calls_are_recorded_exactly(void **state)
 		.sums = { .requests = 1000 }, .latency = latency,
 		.n_latency = ARRAY_LEN(latency) } };
 
-	UNUSED(state);
 	assert_int_equal(send_report(store, &calls, NOW - 4), WINDOW_ACCEPTED);
 	window_store_record_begin(store, arena, WORST);
 	window_store_read(store, TARGET, 60, NOW, &stats[0]);
@@ -131,16 +125,4 @@ slowest_calls_are_recorded_exactly(void **state)
 	window_store_free(store);
 	window_store_free(replay);
 	arena_free(arena);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(replay_returns_the_recorded_results),
-		cmocka_unit_test(unrecorded_query_is_reported),
-		cmocka_unit_test(slowest_calls_are_recorded_exactly),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

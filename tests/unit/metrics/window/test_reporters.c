@@ -10,8 +10,7 @@ total(struct window_store *store, int64_t at_s)
 }
 
 /* Each report counts once under any mix of duplicates and restarts. */
-static void
-no_report_counts_twice(void **state)
+TEST(no_report_counts_twice)
 {
 	struct window_store *store = window_store_new();
 	struct rng rng;
@@ -19,7 +18,6 @@ no_report_counts_twice(void **state)
 	bool seen[3][64] = { { false } };
 	int i;
 
-	UNUSED(state);
 	rng_seed(&rng, 11);
 	for (i = 0; i < 2000; i++) {
 		unsigned epoch = (unsigned)rng_below(&rng, 3);
@@ -55,13 +53,30 @@ report_each_second(struct window_store *store, const char *agent, int64_t from_s
 	}
 }
 
-static void
-clock_skew_is_reported_and_corrected(void **state)
+TEST(region_cannot_take_all_agent_slots)
+{
+	struct window_store *store = window_store_new();
+	struct metric_report us = { .agent = STR("0"), .region = STR("us"), .epoch = 1 };
+	struct metric_report eu = { .region = STR("eu"), .epoch = 1 };
+	char name[16];
+	int n = 0;
+
+	assert_int_equal(window_store_add(store, &us, NOW), WINDOW_ACCEPTED);
+	do { /* The first report differs from that of us only in its region. */
+		IGNORE_RESULT(snprintf(name, sizeof(name), "%d", n++));
+		eu.agent = str_from_c(name);
+	} while (window_store_add(store, &eu, NOW) == WINDOW_ACCEPTED);
+	assert_int_equal(n, WINDOW_AGENTS_MAX * 3 / 4);
+	us.agent = STR("1");
+	assert_int_equal(window_store_add(store, &us, NOW), WINDOW_ACCEPTED);
+	window_store_free(store);
+}
+
+TEST(clock_skew_is_reported_and_corrected)
 {
 	static const int64_t ahead[] = { 300, 3, -3, -40, -300 };
 	size_t i;
 
-	UNUSED(state);
 	for (i = 0; i < ARRAY_LEN(ahead); i++) {
 		struct window_store *store = window_store_new();
 
@@ -78,15 +93,13 @@ clock_skew_is_reported_and_corrected(void **state)
 	}
 }
 
-static void
-delayed_reports_are_not_clock_skew(void **state)
+TEST(delayed_reports_are_not_clock_skew)
 {
 	struct window_store *store = window_store_new();
 	struct report_spec spec = { .agent = "a", .epoch = 1, .bucket = {
 		.key = TARGET, .sums.requests = 7 } };
 	int64_t s;
 
-	UNUSED(state);
 	/* Twenty delayed reports arrive at once, oldest first. */
 	for (s = NOW - 20; s < NOW; s++) {
 		spec.seq = (uint64_t)s;
@@ -100,8 +113,7 @@ delayed_reports_are_not_clock_skew(void **state)
 	window_store_free(store);
 }
 
-static void
-old_buckets_are_dropped_and_future_ones_clamped(void **state)
+TEST(old_buckets_are_dropped_and_future_ones_clamped)
 {
 	struct window_store *store = window_store_new();
 	struct report_spec spec = { .agent = "a", .epoch = 1, .bucket = {
@@ -110,7 +122,6 @@ old_buckets_are_dropped_and_future_ones_clamped(void **state)
 	static const int64_t ahead[] = { NOW + 3, INT64_MAX / 2, INT64_MAX };
 	size_t i;
 
-	UNUSED(state);
 	for (i = 0; i < ARRAY_LEN(wrong); i++) {
 		spec.seq++;
 		spec.bucket.start_s = wrong[i];
@@ -137,13 +148,11 @@ coverage(struct window_store *store, int64_t at_s)
 
 /* Coverage is the ratio of active agents to expected ones, excluding those that
  * left. */
-static void
-coverage_is_exact_at_every_second(void **state)
+TEST(coverage_is_exact_at_every_second)
 {
 	struct window_store *store = window_store_new();
 	int64_t s;
 
-	UNUSED(state);
 	for (s = NOW; s < NOW + 20; s++) {
 		send_calls(store, "a", TARGET, s, 1, 0);
 		if (s < NOW + 5)
@@ -171,8 +180,7 @@ coverage_is_exact_at_every_second(void **state)
 	window_store_free(store);
 }
 
-static void
-departure_lasts_until_a_new_epoch(void **state)
+TEST(departure_lasts_until_a_new_epoch)
 {
 	struct window_store *store = window_store_new();
 	struct report_spec bye = {
@@ -183,7 +191,6 @@ departure_lasts_until_a_new_epoch(void **state)
 	struct report_spec again = { .agent = "b", .epoch = 8, .bucket = {
 		.key = TARGET, .start_s = NOW + 20 } };
 
-	UNUSED(state);
 	send_calls(store, "a", TARGET, NOW, 1, 0);
 	assert_int_equal(send_report(store, &late, NOW + 1), WINDOW_ACCEPTED);
 	send_calls(store, "a", TARGET, NOW + 19, 1, 0);
@@ -231,15 +238,13 @@ watch_zones(struct window_store *store, bool by_zone)
 	window_store_watch_end(store);
 }
 
-static void
-each_zone_has_windows_of_its_own(void **state)
+TEST(each_zone_has_windows_of_its_own)
 {
 	struct window_store *store = window_store_new();
 	struct str zones[METRIC_ZONES_MAX];
 	struct window_stats stats;
 	uint64_t seq = 0;
 
-	UNUSED(state);
 	watch_zones(store, true);
 	for (int64_t s = NOW; s < NOW + 100; s++) {
 		for (unsigned i = 0; i < 40; i++) {
@@ -281,21 +286,18 @@ each_zone_has_windows_of_its_own(void **state)
 	window_store_free(store);
 }
 
-static void
-zone_key_cannot_be_reported_directly(void **state)
+TEST(zone_key_cannot_be_reported_directly)
 {
 	struct window_store *store = window_store_new();
 	struct report_spec spec = { .agent = "x", .epoch = 1, .bucket = {
 		.key = STR("eu/shop/circuit/pay@b"), .start_s = NOW,
 		.sums.requests = 100 } };
 
-	UNUSED(state);
 	assert_int_equal(send_report(store, &spec, NOW), WINDOW_UNAUTHORIZED);
 	window_store_free(store);
 }
 
-static void
-allowlist_and_region_are_enforced(void **state)
+TEST(allowlist_and_region_are_enforced)
 {
 	const struct str only[] = { STR("a"), STR("b") };
 	struct window_watch watch = { .key = TARGET, .windows_s = { 60 },
@@ -304,7 +306,6 @@ allowlist_and_region_are_enforced(void **state)
 	struct report_spec spec = { .agent = "x", .epoch = 1, .bucket = {
 		.key = TARGET, .start_s = NOW, .sums.requests = 100 } };
 
-	UNUSED(state);
 	window_store_watch_begin(store);
 	window_store_watch(store, &watch);
 	window_store_watch_end(store);
@@ -330,8 +331,30 @@ allowlist_and_region_are_enforced(void **state)
 	window_store_free(store);
 }
 
-static void
-unwatched_keys_cannot_displace_watched_ones(void **state)
+TEST(scraped_calls_count_only_from_the_scraper)
+{
+	struct window_store *store = window_store_new();
+	struct report_spec spec = { .agent = "a", .epoch = 1, .bucket = { .key = TARGET,
+		.endpoint = STR(METRIC_ENDPOINT_PODS), .start_s = NOW, .sums.requests = 7 } };
+
+	window_store_watch_begin(store);
+	window_store_watch(store, &(struct window_watch){ .key = TARGET, .windows_s = { 60 },
+	    .n_windows = 1, .is_scraped = true, .scraper = STR("b") });
+	window_store_watch_end(store);
+	spec.bucket.sums.rejected = 2;
+	send_report(store, &spec, NOW);
+	spec.agent = "b";
+	spec.bucket.sums = (struct metric_sums){ .requests = 5 };
+	send_report(store, &spec, NOW);
+	send_calls(store, "b", TARGET, NOW, 100, 0);
+	send_calls(store, "c", TARGET, NOW, 100, 0);
+	assert_int_equal(total(store, NOW + 1), 5);
+	assert_int_equal(read_window(store, TARGET, 60, NOW + 1)->sums.rejected, 2);
+	assert_int_equal(read_window(store, TARGET, 60, NOW + 1)->agents_expected, 1);
+	window_store_free(store);
+}
+
+TEST(unwatched_keys_cannot_displace_watched_ones)
 {
 	enum { AGENTS = 10 };
 	struct window_store *store = window_store_new();
@@ -340,7 +363,6 @@ unwatched_keys_cannot_displace_watched_ones(void **state)
 		.windows_s = { 60 }, .n_windows = 1 };
 	unsigned i, a, accepted = 0;
 
-	UNUSED(state);
 	for (a = 0; a < AGENTS; a++) {
 		for (i = 0; i < 1100; i++) {
 			struct report_spec spec = { .epoch = 1, .seq = i };
@@ -383,12 +405,10 @@ unwatched_keys_cannot_displace_watched_ones(void **state)
 	window_store_free(store);
 }
 
-static void
-clock_that_is_slow_from_the_start_survives_expiry(void **state)
+TEST(clock_that_is_slow_from_the_start_survives_expiry)
 {
 	struct window_store *store = window_store_new();
 
-	UNUSED(state);
 	for (int64_t s = NOW - 40; s <= NOW; s++) {
 		const struct report_spec spec = { .agent = "a", .epoch = 1,
 			.seq = (uint64_t)s, .sent_s = s - 90, .bucket = { .key = TARGET,
@@ -400,74 +420,4 @@ clock_that_is_slow_from_the_start_survives_expiry(void **state)
 	assert_int_equal(window_store_skew(store, STR("eu/a")), -90);
 	assert_int_equal(read_window(store, TARGET, 10, NOW)->sums.requests, 70);
 	window_store_free(store);
-}
-
-static void
-region_cannot_take_all_agent_slots(void **state)
-{
-	struct window_store *store = window_store_new();
-	struct metric_report us = { .agent = STR("0"), .region = STR("us"), .epoch = 1 };
-	struct metric_report eu = { .region = STR("eu"), .epoch = 1 };
-	char name[16];
-	int n = 0;
-
-	UNUSED(state);
-	assert_int_equal(window_store_add(store, &us, NOW), WINDOW_ACCEPTED);
-	do { /* The first report differs from that of us only in its region. */
-		IGNORE_RESULT(snprintf(name, sizeof(name), "%d", n++));
-		eu.agent = str_from_c(name);
-	} while (window_store_add(store, &eu, NOW) == WINDOW_ACCEPTED);
-	assert_int_equal(n, WINDOW_AGENTS_MAX * 3 / 4);
-	us.agent = STR("1");
-	assert_int_equal(window_store_add(store, &us, NOW), WINDOW_ACCEPTED);
-	window_store_free(store);
-}
-
-static void
-scraped_calls_count_only_from_the_scraper(void **state)
-{
-	struct window_store *store = window_store_new();
-	struct report_spec spec = { .agent = "a", .epoch = 1, .bucket = { .key = TARGET,
-		.endpoint = STR(METRIC_ENDPOINT_PODS), .start_s = NOW, .sums.requests = 7 } };
-
-	UNUSED(state);
-	window_store_watch_begin(store);
-	window_store_watch(store, &(struct window_watch){ .key = TARGET, .windows_s = { 60 },
-	    .n_windows = 1, .is_scraped = true, .scraper = STR("b") });
-	window_store_watch_end(store);
-	spec.bucket.sums.rejected = 2;
-	send_report(store, &spec, NOW);
-	spec.agent = "b";
-	spec.bucket.sums = (struct metric_sums){ .requests = 5 };
-	send_report(store, &spec, NOW);
-	send_calls(store, "b", TARGET, NOW, 100, 0);
-	send_calls(store, "c", TARGET, NOW, 100, 0);
-	assert_int_equal(total(store, NOW + 1), 5);
-	assert_int_equal(read_window(store, TARGET, 60, NOW + 1)->sums.rejected, 2);
-	assert_int_equal(read_window(store, TARGET, 60, NOW + 1)->agents_expected, 1);
-	window_store_free(store);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(no_report_counts_twice),
-		cmocka_unit_test(region_cannot_take_all_agent_slots),
-		cmocka_unit_test(
-		    clock_skew_is_reported_and_corrected),
-		cmocka_unit_test(delayed_reports_are_not_clock_skew),
-		cmocka_unit_test(
-		    old_buckets_are_dropped_and_future_ones_clamped),
-		cmocka_unit_test(coverage_is_exact_at_every_second),
-		cmocka_unit_test(departure_lasts_until_a_new_epoch),
-		cmocka_unit_test(each_zone_has_windows_of_its_own),
-		cmocka_unit_test(zone_key_cannot_be_reported_directly),
-		cmocka_unit_test(allowlist_and_region_are_enforced),
-		cmocka_unit_test(scraped_calls_count_only_from_the_scraper),
-		cmocka_unit_test(unwatched_keys_cannot_displace_watched_ones),
-		cmocka_unit_test(clock_that_is_slow_from_the_start_survives_expiry),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -26,14 +26,12 @@ requests(struct window_store *store, int64_t at_s)
 	return read_window(store, TARGET, 60, at_s)->sums.requests;
 }
 
-static void
-one_endpoint_counts_once_however_many_scrape_it(void **state)
+TEST(one_endpoint_counts_once_however_many_scrape_it)
 {
 	static const char *const names[] = { "a", "b", "c", "d", "e" };
 	struct duplicate_scrape duplicate;
 	struct window_stats *stats;
 
-	UNUSED(state);
 	for (size_t n = 1; n <= ARRAY_LEN(names); n++) {
 		struct window_store *store = window_store_new();
 
@@ -60,13 +58,11 @@ one_endpoint_counts_once_however_many_scrape_it(void **state)
 	}
 }
 
-static void
-distinct_endpoints_count_separately(void **state)
+TEST(distinct_endpoints_count_separately)
 {
 	struct window_store *store = window_store_new();
 	struct duplicate_scrape duplicate;
 
-	UNUSED(state);
 	for (int64_t s = BEGIN; s < BEGIN + 60; s++) {
 		scraped(store, "a", METRICS, s, 10);
 		scraped(store, "b", STR("http://127.0.0.1:9100/metrics #2"), s,
@@ -88,14 +84,12 @@ distinct_endpoints_count_separately(void **state)
 	window_store_free(store);
 }
 
-static void
-another_agent_takes_over_an_endpoint(void **state)
+TEST(another_agent_takes_over_an_endpoint)
 {
 	struct window_store *store = window_store_new();
 	int64_t s = BEGIN;
 	int rate;
 
-	UNUSED(state);
 	for (; s < BEGIN + 60; s++) {
 		scraped(store, "a", METRICS, s, 10);
 		scraped(store, "b", METRICS, s, 10);
@@ -120,17 +114,4 @@ another_agent_takes_over_an_endpoint(void **state)
 	}
 	assert_int_equal(requests(store, s), 600);
 	window_store_free(store);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(
-		    one_endpoint_counts_once_however_many_scrape_it),
-		cmocka_unit_test(distinct_endpoints_count_separately),
-		cmocka_unit_test(another_agent_takes_over_an_endpoint),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

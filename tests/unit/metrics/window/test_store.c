@@ -1,15 +1,10 @@
 /* Tests the window store against brute-force sums, with reports in any order. */
 #include <math.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
-
-#include <cmocka.h>
 
 #include "base/resource_limits.h"
 #include "metrics/window/window.h"
+#include "unit/harness.h"
 
 enum {
 	NOW = 1000000, /* A multiple of the interval. */
@@ -162,13 +157,49 @@ windows_equal_brute_force_until(struct window_store *store)
 	}
 }
 
-static void
-windows_equal_brute_force(void **state)
+TEST(numbers_are_rounded_to_six_digits)
+{
+	static const struct {
+		double d;
+		const char *text;
+	} numbers[] = {
+		{ 0, "0" }, { 1, "1" }, { -1.5, "-1.5" }, { 0.1, "0.1" },
+		{ 310.5, "310.5" }, { 1.0 / 3, "0.333333" },
+		{ 2.0 / 3, "0.666667" }, { 1234567.8, "1234568" },
+		{ 123456.78, "123457" }, { 99999.99, "100000" },
+		{ 0.000123456789, "0.000123457" }, { 1e-6, "0.000001" },
+		{ 0.9999999, "1" }, { 12.5, "12.5" }, { 5e14, "500000000000000" },
+	};
+	struct arena *arena = arena_new();
+	struct rng rng;
+	char scratch[VALUE_NUMBER_TEXT];
+	int i;
+
+	for (size_t k = 0; k < ARRAY_LEN(numbers); k++) {
+		struct value v = metric_round(arena, numbers[k].d);
+
+		assert_true(value_is_number(v));
+		if (!str_eq_c(value_number_text(v, scratch), numbers[k].text))
+			fail_msg("%s: " STR_FMT, numbers[k].text,
+			    STR_ARG(value_number_text(v, scratch)));
+	}
+	rng_seed(&rng, 3);
+	for (i = 0; i < 20000; i++) {
+		double d = ldexp(rng_double(&rng) - 0.5,
+		    (int)rng_below(&rng, 70) - 20);
+		double back = value_to_double(metric_round(arena, d));
+
+		if (fabs(back - d) > fabs(d) * 5.1e-6)
+			fail_msg("%.17g: %.17g", d, back);
+	}
+	arena_free(arena);
+}
+
+TEST(windows_equal_brute_force)
 {
 	static const unsigned some[] = { 120, 300 }, more[] = { 590, 60, 600 };
 	struct window_store *store = filled(0);
 
-	UNUSED(state);
 	windows_equal_brute_force_until(store);
 	watch(store, more, ARRAY_LEN(more));
 	windows_equal_brute_force_until(store);
@@ -186,8 +217,7 @@ windows_equal_brute_force(void **state)
 }
 
 /* A missed tick can be evaluated later with the same result. */
-static void
-past_window_is_unchanged_by_new_reports(void **state)
+TEST(past_window_is_unchanged_by_new_reports)
 {
 	static const unsigned windows[] = { 60, 300, 600 };
 	static struct window_stats then[3], later;
@@ -196,7 +226,6 @@ past_window_is_unchanged_by_new_reports(void **state)
 	unsigned a;
 	size_t i;
 
-	UNUSED(state);
 	watch(store, windows, ARRAY_LEN(windows));
 	fill(store, 0);
 	for (i = 0; i < ARRAY_LEN(windows); i++)
@@ -216,14 +245,12 @@ past_window_is_unchanged_by_new_reports(void **state)
 	window_store_free(store);
 }
 
-static void
-the_order_of_arrival_does_not_matter(void **state)
+TEST(the_order_of_arrival_does_not_matter)
 {
 	struct window_store *in_order = filled(0), *shuffled = filled(9);
 	static struct window_stats a, b;
 	unsigned window;
 
-	UNUSED(state);
 	for (window = 1; window <= 600; window += 7) {
 		window_store_read(in_order, KEY, window, NOW, &a);
 		window_store_read(shuffled, KEY, window, NOW, &b);
@@ -235,8 +262,7 @@ the_order_of_arrival_does_not_matter(void **state)
 	window_store_free(shuffled);
 }
 
-static void
-shares_add_up_to_the_window(void **state)
+TEST(shares_add_up_to_the_window)
 {
 	struct window_store *store = filled(2);
 	struct window_share shares[AGENTS];
@@ -244,7 +270,6 @@ shares_add_up_to_the_window(void **state)
 	uint64_t requests = 0;
 	size_t i;
 
-	UNUSED(state);
 	window_store_read(store, KEY, 30, NOW, &stats);
 	assert_int_equal(window_store_shares(store, KEY, 30, NOW, shares, AGENTS),
 	    AGENTS);
@@ -256,13 +281,11 @@ shares_add_up_to_the_window(void **state)
 	window_store_free(store);
 }
 
-static void
-late_and_future_buckets_are_counted(void **state)
+TEST(late_and_future_buckets_are_counted)
 {
 	struct window_store *store = window_store_new();
 	static struct window_stats stats;
 
-	UNUSED(state);
 	assert_int_equal(send(store, 0, NOW - 60, NOW), WINDOW_TOO_LATE);
 	assert_int_equal(send(store, 0, NOW + 3, NOW), WINDOW_ACCEPTED);
 	window_store_read(store, KEY, 1, NOW + 1, &stats);
@@ -273,14 +296,12 @@ late_and_future_buckets_are_counted(void **state)
 	window_store_free(store);
 }
 
-static void
-coverage_is_active_over_expected_agents(void **state)
+TEST(coverage_is_active_over_expected_agents)
 {
 	struct window_store *store = window_store_new();
 	static struct window_stats stats;
 	unsigned a;
 
-	UNUSED(state);
 	window_store_read(store, KEY, 10, NOW, &stats);
 	assert_false(stats.known);
 	for (a = 0; a < 4; a++)
@@ -300,15 +321,13 @@ coverage_is_active_over_expected_agents(void **state)
 	window_store_free(store);
 }
 
-static void
-each_epoch_has_its_own_sequence(void **state)
+TEST(each_epoch_has_its_own_sequence)
 {
 	struct window_store *store = window_store_new();
 	struct metric_bucket bucket = bucket_at(0, NOW);
 	struct metric_report report = { .agent = agent_name(0), .epoch = 7,
 		.seq = 500, .buckets = &bucket, .n_buckets = 1 };
 
-	UNUSED(state);
 	assert_int_equal(window_store_add(store, &report, NOW), WINDOW_ACCEPTED);
 	report.epoch = 8;
 	report.seq = 0;
@@ -322,8 +341,7 @@ each_epoch_has_its_own_sequence(void **state)
 	window_store_free(store);
 }
 
-static void
-reports_are_read_back(void **state)
+TEST(reports_are_read_back)
 {
 	struct arena *arena = arena_new();
 	struct metric_bucket bucket = bucket_at(1, NOW);
@@ -332,7 +350,6 @@ reports_are_read_back(void **state)
 	struct diag diag = { 0 };
 	struct buf json = { 0 };
 
-	UNUSED(state);
 	bucket.sums.cpu_sum = 0.5;
 	bucket.sums.cpu_n = 1;
 	list = metric_bucket_to_value(arena, &bucket);
@@ -358,8 +375,7 @@ reports_are_read_back(void **state)
 	arena_free(arena);
 }
 
-static void
-implausible_reports_are_refused(void **state)
+TEST(implausible_reports_are_refused)
 {
 	static const char *const wrong[] = { "\"requests\":-1",
 		"\"requests\":1e300", "\"requests\":1.5",
@@ -372,7 +388,6 @@ implausible_reports_are_refused(void **state)
 	struct arena *arena = arena_new();
 	size_t i;
 
-	UNUSED(state);
 	for (i = 0; i < ARRAY_LEN(wrong); i++) {
 		struct metric_report report;
 		struct value fields;
@@ -392,8 +407,7 @@ implausible_reports_are_refused(void **state)
 }
 
 /* Names that differ only after a NUL would collide as C strings. */
-static void
-names_with_a_nul_are_refused(void **state)
+TEST(names_with_a_nul_are_refused)
 {
 	static const char *const right = "{\"agent\":\"a\",\"region\":\"eu\","
 	    "\"zone\":\"b c\",\"epoch\":1,\"seq\":1,\"buckets\":[{\"key\":"
@@ -403,7 +417,6 @@ names_with_a_nul_are_refused(void **state)
 		"\"k/d\"", "\"e:1\"", "\"f #1\"", "\"g\"" };
 	struct arena *arena = arena_new();
 
-	UNUSED(state);
 	for (size_t i = 0; i <= ARRAY_LEN(quoted); i++) {
 		struct metric_report report;
 		struct value fields;
@@ -424,14 +437,12 @@ names_with_a_nul_are_refused(void **state)
 	arena_free(arena);
 }
 
-static void
-unknown_metrics_are_absent(void **state)
+TEST(unknown_metrics_are_absent)
 {
 	struct arena *arena = arena_new();
 	static struct window_stats stats;
 	struct buf out = { 0 };
 
-	UNUSED(state);
 	stats = (struct window_stats){ .window_s = 10, .known_s = 10 };
 	assert_int_equal(window_stats_to_value(arena, &stats).len, 0);
 	/* Without an active agent, the rate is unknown instead of 0. */
@@ -462,14 +473,12 @@ send_probes(struct window_store *store, unsigned a, uint64_t seq, int64_t s,
 	assert_int_equal(window_store_add(store, &report, NOW), WINDOW_ACCEPTED);
 }
 
-static void
-probes_of_another_generation_do_not_count(void **state)
+TEST(probes_of_another_generation_do_not_count)
 {
 	struct window_store *store = window_store_new();
 	struct window_probes probes[AGENTS];
 	struct str names_now[AGENTS];
 
-	UNUSED(state);
 	send_probes(store, 1, 1, NOW - 3, 7, 2, 1);
 	send_probes(store, 1, 2, NOW - 2, 7, 1, 0);
 	send_probes(store, 1, 3, NOW - 1, 6, 0, 9);
@@ -493,8 +502,7 @@ probes_of_another_generation_do_not_count(void **state)
 	window_store_free(store);
 }
 
-static void
-probes_are_read_back(void **state)
+TEST(probes_are_read_back)
 {
 	struct metric_bucket bucket = { .key = KEY, .start_s = 5,
 		.probe_generation = UINT64_MAX, .probes_ok = 3 };
@@ -509,52 +517,11 @@ probes_are_read_back(void **state)
 	struct metric_report report;
 	struct diag diag = { 0 };
 
-	UNUSED(state);
 	assert_int_equal(metric_report_parse(arena,
 	    value_object_from(fields, 4), &report, &diag), OK);
 	assert_true(report.buckets[0].probe_generation == UINT64_MAX);
 	assert_int_equal(report.buckets[0].probes_ok, 3);
 	assert_int_equal(report.buckets[0].probes_failed, 0);
-	arena_free(arena);
-}
-
-static void
-numbers_are_rounded_to_six_digits(void **state)
-{
-	static const struct {
-		double d;
-		const char *text;
-	} numbers[] = {
-		{ 0, "0" }, { 1, "1" }, { -1.5, "-1.5" }, { 0.1, "0.1" },
-		{ 310.5, "310.5" }, { 1.0 / 3, "0.333333" },
-		{ 2.0 / 3, "0.666667" }, { 1234567.8, "1234568" },
-		{ 123456.78, "123457" }, { 99999.99, "100000" },
-		{ 0.000123456789, "0.000123457" }, { 1e-6, "0.000001" },
-		{ 0.9999999, "1" }, { 12.5, "12.5" }, { 5e14, "500000000000000" },
-	};
-	struct arena *arena = arena_new();
-	struct rng rng;
-	char scratch[VALUE_NUMBER_TEXT];
-	int i;
-
-	UNUSED(state);
-	for (size_t k = 0; k < ARRAY_LEN(numbers); k++) {
-		struct value v = metric_round(arena, numbers[k].d);
-
-		assert_true(value_is_number(v));
-		if (!str_eq_c(value_number_text(v, scratch), numbers[k].text))
-			fail_msg("%s: " STR_FMT, numbers[k].text,
-			    STR_ARG(value_number_text(v, scratch)));
-	}
-	rng_seed(&rng, 3);
-	for (i = 0; i < 20000; i++) {
-		double d = ldexp(rng_double(&rng) - 0.5,
-		    (int)rng_below(&rng, 70) - 20);
-		double back = value_to_double(metric_round(arena, d));
-
-		if (fabs(back - d) > fabs(d) * 5.1e-6)
-			fail_msg("%.17g: %.17g", d, back);
-	}
 	arena_free(arena);
 }
 
@@ -592,13 +559,11 @@ report_namespace(struct window_store *store, const char *space, int n)
 	return accepted;
 }
 
-static void
-namespace_that_enlarges_its_windows_leaves_room(void **state)
+TEST(namespace_that_enlarges_its_windows_leaves_room)
 {
 	enum { MANY = 6000 }; /* With all gauges, they exceed an agent's quota. */
 	struct window_store *store = window_store_new();
 
-	UNUSED(state);
 	for (size_t n_gauges = 0; n_gauges <= METRIC_GAUGES_MAX; n_gauges += METRIC_GAUGES_MAX) {
 		window_store_watch_begin(store);
 		watch_namespace(store, "blog", MANY, n_gauges);
@@ -612,12 +577,10 @@ namespace_that_enlarges_its_windows_leaves_room(void **state)
 	window_store_free(store);
 }
 
-static void
-namespace_cannot_use_all_keys(void **state)
+TEST(namespace_cannot_use_all_keys)
 {
 	struct window_store *store = window_store_new();
 
-	UNUSED(state);
 	window_store_watch_begin(store);
 	watch_namespace(store, "blog", WINDOW_KEYS_MAX, 0);
 	watch_namespace(store, "shop", 10, 0);
@@ -668,15 +631,13 @@ watch_crowded(struct window_store *store, size_t n_gauges)
 	window_store_watch_end(store);
 }
 
-static void
-totals_and_a_sample_of_agents_outlive_other_partitions(void **state)
+TEST(totals_and_a_sample_of_agents_outlive_other_partitions)
 {
 	struct window_store *store = window_store_new();
 	struct window_stats *stats = mem_alloc(sizeof(*stats));
 	struct window_share shares[FLEET];
 	int n = 0;
 
-	UNUSED(state);
 	watch_crowded(store, METRIC_GAUGES_MAX);
 	for (int i = 0; i < CROWDED; i++)
 		n = report_fleet(store, crowded_key(i), FLEET);
@@ -695,8 +656,7 @@ totals_and_a_sample_of_agents_outlive_other_partitions(void **state)
 	window_store_free(store);
 }
 
-static void
-eviction_stops_at_the_share_and_spares_the_sample(void **state)
+TEST(eviction_stops_at_the_share_and_spares_the_sample)
 {
 	/* The gauges of a partition: a time and a value for each second. */
 	const size_t gauge_bytes = METRIC_GAUGES_MAX * (WINDOW_EXACT_S + WINDOW_PAST_MAX_S) * 16;
@@ -705,7 +665,6 @@ eviction_stops_at_the_share_and_spares_the_sample(void **state)
 	struct str agents[FLEET];
 	size_t n_parts = 0;
 
-	UNUSED(state);
 	watch_crowded(store, 0);
 	for (int i = 0; i < CROWDED; i++)
 		assert_int_equal(report_fleet(store, crowded_key(i), FLEET), FLEET);
@@ -722,44 +681,14 @@ eviction_stops_at_the_share_and_spares_the_sample(void **state)
 	window_store_free(store);
 }
 
-static void
-one_namespace_has_keys_for_all_objects(void **state)
+TEST(one_namespace_has_keys_for_all_objects)
 {
 	enum { OBJECTS = 40000 }; /* The most targets and circuits. */
 	struct window_store *store = window_store_new();
 
-	UNUSED(state);
 	window_store_watch_begin(store);
 	watch_namespace(store, "shop", OBJECTS, 0);
 	window_store_watch_end(store);
 	assert_int_equal(window_store_counters(store, NOW).keys, OBJECTS);
 	window_store_free(store);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(numbers_are_rounded_to_six_digits),
-		cmocka_unit_test(windows_equal_brute_force),
-		cmocka_unit_test(past_window_is_unchanged_by_new_reports),
-		cmocka_unit_test(the_order_of_arrival_does_not_matter),
-		cmocka_unit_test(shares_add_up_to_the_window),
-		cmocka_unit_test(late_and_future_buckets_are_counted),
-		cmocka_unit_test(coverage_is_active_over_expected_agents),
-		cmocka_unit_test(each_epoch_has_its_own_sequence),
-		cmocka_unit_test(reports_are_read_back),
-		cmocka_unit_test(implausible_reports_are_refused),
-		cmocka_unit_test(names_with_a_nul_are_refused),
-		cmocka_unit_test(unknown_metrics_are_absent),
-		cmocka_unit_test(probes_of_another_generation_do_not_count),
-		cmocka_unit_test(probes_are_read_back),
-		cmocka_unit_test(namespace_that_enlarges_its_windows_leaves_room),
-		cmocka_unit_test(namespace_cannot_use_all_keys),
-		cmocka_unit_test(totals_and_a_sample_of_agents_outlive_other_partitions),
-		cmocka_unit_test(eviction_stops_at_the_share_and_spares_the_sample),
-		cmocka_unit_test(one_namespace_has_keys_for_all_objects),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

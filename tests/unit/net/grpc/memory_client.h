@@ -1,17 +1,12 @@
 /* In-memory gRPC test client, built on nghttp2, that records responses. */
 #pragma once
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 #include <nghttp2/nghttp2.h>
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "net/grpc/grpc.h"
+#include "unit/harness.h"
 
 enum { CLIENT_CALLS_MAX = 64 };
 

@@ -270,13 +270,11 @@ serve(struct scenario *scenario)
 	return &scenario->client.calls[0];
 }
 
-static void
-local_clients_need_no_credentials(void **state)
+TEST(local_clients_need_no_credentials)
 {
 	struct scenario tcp = { .address = "127.0.0.1:0" }, local = { 0 };
 	char address[64];
 
-	UNUSED(state);
 	client_expect(serve(&tcp), GRPC_OK, "", "hello");
 	client_fini(&tcp.client);
 	snprintf(address, sizeof(address), "unix:/tmp/regent-grpc-%d",
@@ -287,13 +285,11 @@ local_clients_need_no_credentials(void **state)
 	client_fini(&local.client);
 }
 
-static void
-idle_connections_are_evicted_for_new_client(void **state)
+TEST(idle_connections_are_evicted_for_new_client)
 {
 	struct scenario scenario = { .address = "127.0.0.1:0",
 		.n_idle = MANY_CONNECTIONS };
 
-	UNUSED(state);
 	client_expect(serve(&scenario), GRPC_OK, "", "hello");
 	client_fini(&scenario.client);
 }
@@ -305,8 +301,7 @@ get_role(void *owner, const struct pki_identity *identity)
 	return identity->kind == PKI_OPERATOR ? HTTP_CALLER : HTTP_ANONYMOUS;
 }
 
-static void
-remote_clients_need_certificate_or_token(void **state)
+TEST_WITH(remote_clients_need_certificate_or_token, certs_setup, certs_teardown)
 {
 	static const char token[] = "caller 0123456789abcdef0123\n";
 	static const struct client_header auth_headers[] = {
@@ -346,8 +341,7 @@ remote_clients_need_certificate_or_token(void **state)
 	pki_close(pki);
 }
 
-static void
-unread_tls_output_closes_connection(void **state)
+TEST_WITH(unread_tls_output_closes_connection, certs_setup, certs_teardown)
 {
 	struct pki_fixture *certs = *state;
 	struct scenario scenario = { .address = "0.0.0.0:0", .is_tls = true,
@@ -362,8 +356,7 @@ unread_tls_output_closes_connection(void **state)
 }
 
 /* Handshakes must leave loop time for other work. */
-static void
-slow_handshakes_are_throttled(void **state)
+TEST_WITH(slow_handshakes_are_throttled, certs_setup, certs_teardown)
 {
 	struct pki_fixture *certs = *state;
 	struct scenario scenario = { .address = "0.0.0.0:0", .is_tls = true };
@@ -378,15 +371,13 @@ slow_handshakes_are_throttled(void **state)
 	pki_close(scenario.listener.pki);
 }
 
-static void
-remote_address_requires_certificates(void **state)
+TEST(remote_address_requires_certificates)
 {
 	const struct grpc_config config = { .listener.address = "0.0.0.0:0" };
 	struct grpc_server *server;
 	struct diag diag = { 0 };
 	uv_loop_t loop;
 
-	UNUSED(state);
 	assert_int_equal(uv_loop_init(&loop), 0);
 	assert_int_equal(grpc_server_new(&loop, &config, &server, &diag),
 	    ERR_DENIED);
@@ -405,8 +396,7 @@ run_pending(uv_loop_t *loop)
 /* The client violates flow control, but the reset cannot be written until it
  * reads its backlog. A grpc_send() at that moment must not free the call under
  * the sender. */
-static void
-send_does_not_free_its_own_call(void **state)
+TEST(send_does_not_free_its_own_call)
 {
 	static const char wrong[] = "\0\0\x04\x08\0\0\0\0\x01"
 	    "\x7f\xff\xff\xff"; /* window overflow */
@@ -422,7 +412,6 @@ send_does_not_free_its_own_call(void **state)
 	uv_loop_t loop;
 	int fd;
 
-	UNUSED(state);
 	snprintf(address, sizeof(address), "unix:/tmp/regent-grpc-%d",
 	    (int)getpid());
 	assert_int_equal(uv_loop_init(&loop), 0);
@@ -462,22 +451,6 @@ send_does_not_free_its_own_call(void **state)
 int
 main(void)
 {
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(local_clients_need_no_credentials),
-		cmocka_unit_test(idle_connections_are_evicted_for_new_client),
-		cmocka_unit_test_setup_teardown(
-		    remote_clients_need_certificate_or_token, certs_setup,
-		    certs_teardown),
-		cmocka_unit_test_setup_teardown(
-		    unread_tls_output_closes_connection, certs_setup,
-		    certs_teardown),
-		cmocka_unit_test_setup_teardown(
-		    slow_handshakes_are_throttled, certs_setup,
-		    certs_teardown),
-		cmocka_unit_test(remote_address_requires_certificates),
-		cmocka_unit_test(send_does_not_free_its_own_call),
-	};
-
 	signal(SIGPIPE, SIG_IGN);
-	return cmocka_run_group_tests(tests, NULL, NULL);
+	return harness_run();
 }

@@ -103,6 +103,8 @@ teardown(void **state)
 	return 0;
 }
 
+TEST_FIXTURE(setup, teardown);
+
 /* Moves bytes in both directions until neither side has output. */
 static void
 pump(struct fixture *f)
@@ -125,8 +127,7 @@ pump(struct fixture *f)
 	buf_fini(&bytes);
 }
 
-static void
-unary_call_completes_immediately_or_later(void **state)
+TEST(unary_call_completes_immediately_or_later)
 {
 	struct fixture *f = *state;
 	struct client *client = &f->client;
@@ -151,8 +152,7 @@ unary_call_completes_immediately_or_later(void **state)
 	assert_string_equal(buf_cstr(&f->log), "take:wait ");
 }
 
-static void
-bidirectional_stream_delivers_all_messages(void **state)
+TEST(bidirectional_stream_delivers_all_messages)
 {
 	struct fixture *f = *state;
 	struct client *client = &f->client;
@@ -183,8 +183,7 @@ bidirectional_stream_delivers_all_messages(void **state)
 }
 
 /* Each side is notified when the other ends the call first. */
-static void
-either_side_can_end_a_stream(void **state)
+TEST(either_side_can_end_a_stream)
 {
 	struct fixture *f = *state;
 	struct client *client = &f->client;
@@ -207,8 +206,7 @@ either_side_can_end_a_stream(void **state)
 }
 
 /* The quota is shared by all connections. */
-static void
-call_quota_is_enforced(void **state)
+TEST(call_quota_is_enforced)
 {
 	struct fixture *f = *state;
 	struct client *client = &f->client;
@@ -227,8 +225,7 @@ call_quota_is_enforced(void **state)
 	client_expect(more, GRPC_OK, "", "d");
 }
 
-static void
-invalid_requests_get_error_status(void **state)
+TEST(invalid_requests_get_error_status)
 {
 	static const struct {
 		const char *path;
@@ -274,8 +271,7 @@ invalid_requests_get_error_status(void **state)
 	assert_int_equal(grpc_session_partial(f->session), 0);
 }
 
-static void
-gzip_message_is_decompressed(void **state)
+TEST(gzip_message_is_decompressed)
 {
 	const struct client_header headers[] = { { "grpc-encoding", "gzip" },
 		{ 0 } };
@@ -296,8 +292,7 @@ gzip_message_is_decompressed(void **state)
 }
 
 /* The sizes are Envoy's first discovery request and a full flow-control window. */
-static void
-long_messages_pass_in_both_directions(void **state)
+TEST(long_messages_pass_in_both_directions)
 {
 	static const size_t sizes[] = { 57700, 1 << 20 };
 	struct fixture *f = *state;
@@ -315,8 +310,7 @@ long_messages_pass_in_both_directions(void **state)
 	}
 }
 
-static void
-expired_call_gets_deadline_exceeded(void **state)
+TEST(expired_call_gets_deadline_exceeded)
 {
 	const struct client_header in_time[] = { { "grpc-timeout", "200m" },
 		{ 0 } };
@@ -344,8 +338,7 @@ expired_call_gets_deadline_exceeded(void **state)
 	assert_string_equal(buf_cstr(&f->log), "take:a take:b gone ");
 }
 
-static void
-unread_output_is_limited(void **state)
+TEST(unread_output_is_limited)
 {
 	struct fixture *f = *state;
 	char *text = mem_zalloc(LIMIT_UNREAD_BYTES / 4);
@@ -367,8 +360,7 @@ unread_output_is_limited(void **state)
 }
 
 /* Throttling one call must not affect the others. */
-static void
-throttled_call_gets_backpressure(void **state)
+TEST(throttled_call_gets_backpressure)
 {
 	struct fixture *f = *state;
 	struct client *client = &f->client;
@@ -392,8 +384,7 @@ throttled_call_gets_backpressure(void **state)
 	mem_free((char *)text.p);
 }
 
-static void
-stop_cancels_calls_and_sends_goaway(void **state)
+TEST(stop_cancels_calls_and_sends_goaway)
 {
 	struct fixture *f = *state;
 	struct client_call *call = client_unary_call(&f->client, "/t.T/Keep",
@@ -407,8 +398,7 @@ stop_cancels_calls_and_sends_goaway(void **state)
 	assert_string_equal(buf_cstr(&f->log), "take:a gone ");
 }
 
-static void
-http1_request_ends_session(void **state)
+TEST(http1_request_ends_session)
 {
 	static const char other[] = "GET / HTTP/1.1\r\nHost: localhost\r\n\r\n";
 	struct fixture *f = *state;
@@ -417,11 +407,8 @@ http1_request_ends_session(void **state)
 	assert_false(grpc_session_read(f->session, other, strlen(other)));
 }
 
-#define CASE(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-
 /* Otherwise an unauthenticated client could hold a stream forever. */
-static void
-incomplete_headers_time_out(void **state)
+TEST(incomplete_headers_time_out)
 {
 	enum { FRAME_HEAD = 9, FLAGS = 4 };
 	struct fixture *f = *state;
@@ -441,26 +428,4 @@ incomplete_headers_time_out(void **state)
 	grpc_session_write(f->session, &bytes);
 	assert_int_equal(grpc_session_n_calls(f->session), 0);
 	buf_fini(&bytes);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		CASE(unary_call_completes_immediately_or_later),
-		CASE(bidirectional_stream_delivers_all_messages),
-		CASE(either_side_can_end_a_stream),
-		CASE(call_quota_is_enforced),
-		CASE(invalid_requests_get_error_status),
-		CASE(gzip_message_is_decompressed),
-		CASE(long_messages_pass_in_both_directions),
-		CASE(expired_call_gets_deadline_exceeded),
-		CASE(unread_output_is_limited),
-		CASE(throttled_call_gets_backpressure),
-		CASE(stop_cancels_calls_and_sends_goaway),
-		CASE(http1_request_ends_session),
-		CASE(incomplete_headers_time_out),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

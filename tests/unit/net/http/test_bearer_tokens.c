@@ -1,10 +1,4 @@
 /* Tests bearer token files and the DNS rebinding check. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
@@ -12,6 +6,7 @@
 
 #include "net/http/origin_check.h"
 #include "net/http/bearer_tokens.h"
+#include "unit/harness.h"
 
 #define VIEWER_LINE "viewer 0123456789abcdef\n"
 
@@ -43,6 +38,8 @@ teardown(void **state)
 	return unlink(*state);
 }
 
+TEST_GROUP_FIXTURE(setup, teardown);
+
 static void
 write_tokens(const char *path, const char *text)
 {
@@ -53,8 +50,7 @@ write_tokens(const char *path, const char *text)
 	assert_int_equal(chmod(path, 0600), 0);
 }
 
-static void
-token_maps_to_its_role(void **state)
+TEST(token_maps_to_its_role)
 {
 	struct tokens *tokens;
 	struct diag diag = { 0 };
@@ -74,8 +70,7 @@ token_maps_to_its_role(void **state)
 	tokens_free(tokens);
 }
 
-static void
-parse_error_has_line_but_no_token(void **state)
+TEST(parse_error_has_line_but_no_token)
 {
 	static const char *const wrong[] = {
 		VIEWER_LINE "admin 0123456789abcdef",
@@ -100,8 +95,7 @@ parse_error_has_line_but_no_token(void **state)
 	}
 }
 
-static void
-too_many_tokens_are_refused(void **state)
+TEST(too_many_tokens_are_refused)
 {
 	struct buf text = { 0 };
 	struct tokens *tokens;
@@ -113,8 +107,7 @@ too_many_tokens_are_refused(void **state)
 	buf_fini(&text);
 }
 
-static void
-world_readable_file_is_rejected(void **state)
+TEST(world_readable_file_is_rejected)
 {
 	struct tokens *tokens;
 
@@ -123,8 +116,7 @@ world_readable_file_is_rejected(void **state)
 	assert_int_equal(tokens_open(*state, &tokens, NULL), ERR_DENIED);
 }
 
-static void
-reload_accepts_only_valid_file(void **state)
+TEST(reload_accepts_only_valid_file)
 {
 	struct tokens *tokens;
 	struct diag diag = { 0 };
@@ -147,8 +139,7 @@ reload_accepts_only_valid_file(void **state)
 	tokens_free(tokens);
 }
 
-static void
-dotted_names_are_not_rebinding_safe(void **state)
+TEST(dotted_names_are_not_rebinding_safe)
 {
 	static const struct {
 		const char *host;
@@ -167,26 +158,10 @@ dotted_names_are_not_rebinding_safe(void **state)
 		{ "[]", false },
 	};
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(rows); i++)
 		assert_int_equal(origin_is_rebinding_safe(str_from_c(rows[i].host)),
 		    rows[i].plain);
 	assert_true(origin_url_matches(STR("https://n1:80"), STR("n1:80")));
 	assert_false(origin_url_matches(STR("https://n2:80"), STR("n1:80")));
 	assert_false(origin_url_matches(STR("null"), STR("n1:80")));
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(token_maps_to_its_role),
-		cmocka_unit_test(parse_error_has_line_but_no_token),
-		cmocka_unit_test(too_many_tokens_are_refused),
-		cmocka_unit_test(world_readable_file_is_rejected),
-		cmocka_unit_test(reload_accepts_only_valid_file),
-		cmocka_unit_test(dotted_names_are_not_rebinding_safe),
-	};
-
-	return cmocka_run_group_tests(tests, setup, teardown);
 }

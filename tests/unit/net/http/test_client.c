@@ -1,12 +1,6 @@
 /* Tests the HTTP client against Regent's server on one loop and against a
  * scripted raw socket. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
 #include <arpa/inet.h>
-#include <cmocka.h>
 #include <pthread.h>
 #include <signal.h>
 #include <stdio.h>
@@ -15,6 +9,7 @@
 #include <unistd.h>
 
 #include "net/http/http.h"
+#include "unit/harness.h"
 
 enum { REPLIES_MAX = 64 };
 
@@ -269,12 +264,10 @@ request_raw(struct fixture *f, struct raw_server *raw,
 
 /* -- Tests ----------------------------------------------------------------- */
 
-static void
-get_returns_status_and_body(void **state)
+TEST(get_returns_status_and_body)
 {
 	struct fixture *f = fixture_new();
 
-	UNUSED(state);
 	send_request(f, server_port(f), "/echo/a",
 	    &(struct http_call_options){ 0 }, NULL);
 	wait_replies(f, 1);
@@ -286,13 +279,11 @@ get_returns_status_and_body(void **state)
 	fixture_free(f);
 }
 
-static void
-request_past_deadline_is_not_sent(void **state)
+TEST(request_past_deadline_is_not_sent)
 {
 	struct fixture *f = fixture_new();
 	int64_t now = clock_boot_ns();
 
-	UNUSED(state);
 	send_request(f, server_port(f), "/echo/a",
 	    &(struct http_call_options){ .until_ns = now }, NULL);
 	wait_replies(f, 1);
@@ -306,12 +297,10 @@ request_past_deadline_is_not_sent(void **state)
 	fixture_free(f);
 }
 
-static void
-body_defaults_to_post(void **state)
+TEST(body_defaults_to_post)
 {
 	struct fixture *f = fixture_new();
 
-	UNUSED(state);
 	send_request(f, server_port(f), "/echo/b",
 	    &(struct http_call_options){ .body = STR("a\0b") }, NULL);
 	wait_replies(f, 1);
@@ -323,12 +312,10 @@ body_defaults_to_post(void **state)
 	fixture_free(f);
 }
 
-static void
-error_status_is_not_a_transport_error(void **state)
+TEST(error_status_is_not_a_transport_error)
 {
 	struct fixture *f = fixture_new();
 
-	UNUSED(state);
 	send_request(f, server_port(f), "/nothing",
 	    &(struct http_call_options){ 0 }, NULL);
 	wait_replies(f, 1);
@@ -337,13 +324,11 @@ error_status_is_not_a_transport_error(void **state)
 	fixture_free(f);
 }
 
-static void
-concurrent_requests_all_complete(void **state)
+TEST(concurrent_requests_all_complete)
 {
 	struct fixture *f = fixture_new();
 	size_t i;
 
-	UNUSED(state);
 	for (i = 0; i < REPLIES_MAX; i++)
 		send_request(f, server_port(f), "/echo/c",
 		    &(struct http_call_options){ 0 }, NULL);
@@ -353,8 +338,7 @@ concurrent_requests_all_complete(void **state)
 	fixture_free(f);
 }
 
-static void
-too_many_calls_return_busy(void **state)
+TEST(too_many_calls_return_busy)
 {
 	struct fixture *f = fixture_new();
 	struct http_call_options options = {
@@ -363,7 +347,6 @@ too_many_calls_return_busy(void **state)
 	struct diag diag = { 0 };
 	size_t i;
 
-	UNUSED(state);
 	for (i = 0; i < HTTP_CALLS_MAX; i++)
 		assert_int_equal(http_call(f->client, &options, NULL, &diag),
 		    OK);
@@ -371,15 +354,13 @@ too_many_calls_return_busy(void **state)
 	fixture_free(f);
 }
 
-static void
-oversized_body_returns_limit(void **state)
+TEST(oversized_body_returns_limit)
 {
 	struct fixture *f = fixture_new();
 	struct raw_server endless = { .head = "HTTP/1.0 200 OK\r\n\r\n",
 		.response = "0123456789012345678901234567890123456789",
 		.times = 100000 };
 
-	UNUSED(state);
 	send_request(f, server_port(f), "/large",
 	    &(struct http_call_options){ .reply_max = 9999 }, NULL);
 	wait_replies(f, 1);
@@ -396,27 +377,23 @@ oversized_body_returns_limit(void **state)
 	fixture_free(f);
 }
 
-static void
-oversized_headers_return_limit(void **state)
+TEST(oversized_headers_return_limit)
 {
 	struct fixture *f = fixture_new();
 	struct raw_server raw = { .head = "HTTP/1.1 200 OK\r\n",
 		.response = "X-Long: 0123456789012345678901234567890123456789\r\n",
 		.times = 10000 };
 
-	UNUSED(state);
 	request_raw(f, &raw, &(struct http_call_options){ 0 });
 	assert_int_equal(f->results[0].e, ERR_LIMIT);
 	fixture_free(f);
 }
 
-static void
-unresponsive_server_times_out(void **state)
+TEST(unresponsive_server_times_out)
 {
 	struct fixture *f = fixture_new();
 	struct raw_server raw = { 0 };
 
-	UNUSED(state);
 	request_raw(f, &raw, &(struct http_call_options){ .timeout_ms = 100 });
 	assert_int_equal(f->results[0].e, ERR_TIMEOUT);
 	assert_int_equal(f->results[0].status, 0);
@@ -424,20 +401,17 @@ unresponsive_server_times_out(void **state)
 	fixture_free(f);
 }
 
-static void
-garbage_is_an_error(void **state)
+TEST(garbage_is_an_error)
 {
 	struct fixture *f = fixture_new();
 	struct raw_server raw = { .response = "ceci n'est pas HTTP\r\n" };
 
-	UNUSED(state);
 	request_raw(f, &raw, &(struct http_call_options){ 0 });
 	assert_int_equal(f->results[0].e, ERR_IO);
 	fixture_free(f);
 }
 
-static void
-a_redirect_is_not_followed(void **state)
+TEST(a_redirect_is_not_followed)
 {
 	struct fixture *f = fixture_new();
 	struct raw_server raw = { .response = "HTTP/1.1 302 Found\r\nLocation: "
@@ -445,7 +419,6 @@ a_redirect_is_not_followed(void **state)
 		"Content-Length: 0\r\n\r\n" };
 	static const char *const headers[] = { "X-One: 1", NULL };
 
-	UNUSED(state);
 	request_raw(f, &raw, &(struct http_call_options){ .headers = headers });
 	assert_int_equal(f->results[0].e, OK);
 	assert_int_equal(f->results[0].status, 302);
@@ -454,12 +427,10 @@ a_redirect_is_not_followed(void **state)
 	fixture_free(f);
 }
 
-static void
-proxy_environment_is_ignored(void **state)
+TEST(proxy_environment_is_ignored)
 {
 	struct fixture *f;
 
-	UNUSED(state);
 	assert_int_equal(setenv("http_proxy", "http://127.0.0.1:1", 1), 0);
 	assert_int_equal(setenv("no_proxy", "", 1), 0);
 	f = fixture_new();
@@ -470,15 +441,13 @@ proxy_environment_is_ignored(void **state)
 	fixture_free(f);
 }
 
-static void
-other_schemes_are_refused(void **state)
+TEST(other_schemes_are_refused)
 {
 	static const char *const urls[] = { "file:///etc/passwd", "", "ftp://x/",
 		"127.0.0.1:80", "gopher://x", "http:/x", "http://[x" };
 	struct fixture *f = fixture_new();
 	size_t i;
 
-	UNUSED(state);
 	for (i = 0; i < ARRAY_LEN(urls); i++) {
 		struct http_call_options options = { .url = urls[i], .fn = on_reply,
 			.owner = f };
@@ -495,13 +464,11 @@ other_schemes_are_refused(void **state)
 	fixture_free(f);
 }
 
-static void
-canceled_call_gets_no_callback(void **state)
+TEST(canceled_call_gets_no_callback)
 {
 	struct fixture *f = fixture_new();
 	struct http_call *call;
 
-	UNUSED(state);
 	send_request(f, server_port(f), "/echo/gone",
 	    &(struct http_call_options){ 0 }, &call);
 	http_call_cancel(call);
@@ -512,71 +479,16 @@ canceled_call_gets_no_callback(void **state)
 	fixture_free(f);
 }
 
-static void
-a_callback_may_free_the_client(void **state)
+TEST(a_callback_may_free_the_client)
 {
 	struct fixture *f = fixture_new();
 	size_t i;
 
-	UNUSED(state);
 	f->free_in_callback = true;
 	for (i = 0; i < 5; i++)
 		send_request(f, server_port(f), "/echo/e",
 		    &(struct http_call_options){ 0 }, NULL);
 	wait_replies(f, 1);
-	fixture_free(f);
-}
-
-static void
-deferred_responses_arrive(void **state)
-{
-	struct fixture *f = fixture_new();
-	size_t i;
-
-	UNUSED(state);
-	for (i = 0; i < 10; i++)
-		send_request(f, server_port(f), "/later/x",
-		    &(struct http_call_options){ 0 }, NULL);
-	wait_replies(f, 10);
-	for (i = 0; i < 10; i++)
-		assert_string_equal(f->results[i].body, "x");
-	fixture_free(f);
-}
-
-static void
-server_stop_fails_deferred_requests(void **state)
-{
-	struct fixture *f = fixture_new();
-
-	UNUSED(state);
-	send_request(f, server_port(f), "/later/x",
-	    &(struct http_call_options){ 0 }, NULL);
-	f->later_wanted = 1;
-	IGNORE_RESULT(uv_run(&f->loop, UV_RUN_DEFAULT));
-	assert_int_equal(f->n_results, 0);
-	http_server_free(f->server);
-	f->server = NULL;
-	wait_replies(f, 1);
-	assert_true(f->results[0].status == 503 || f->results[0].e == ERR_IO);
-	fixture_free(f);
-}
-
-static void
-deferred_response_survives_disconnect(void **state)
-{
-	struct fixture *f = fixture_new();
-	struct http_call *call;
-
-	UNUSED(state);
-	send_request(f, server_port(f), "/later/x",
-	    &(struct http_call_options){ 0 }, &call);
-	f->later_wanted = 1;
-	IGNORE_RESULT(uv_run(&f->loop, UV_RUN_DEFAULT));
-	http_call_cancel(call);
-	send_request(f, server_port(f), "/later/y",
-	    &(struct http_call_options){ 0 }, NULL);
-	wait_replies(f, 1);
-	assert_string_equal(f->results[0].body, "y");
 	fixture_free(f);
 }
 
@@ -592,12 +504,10 @@ on_data(void *owner, struct str data)
 		    .content_type = STR(""), .etag = STR("") });
 }
 
-static void
-stream_is_not_limited_in_size(void **state)
+TEST(stream_is_not_limited_in_size)
 {
 	struct fixture *f = fixture_new();
 
-	UNUSED(state);
 	request_raw(f, &(struct raw_server){ .head = "HTTP/1.1 200 OK\r\n\r\n",
 	    .response = "0123456789", .times = 1000 },
 	    &(struct http_call_options){ .data = on_data, .reply_max = 100 });
@@ -607,12 +517,10 @@ stream_is_not_limited_in_size(void **state)
 	fixture_free(f);
 }
 
-static void
-open_stream_delivers_and_may_free_the_client(void **state)
+TEST(open_stream_delivers_and_may_free_the_client)
 {
 	struct fixture *f = fixture_new();
 
-	UNUSED(state);
 	f->free_in_callback = true;
 	request_raw(f, &(struct raw_server){ .head = "HTTP/1.1 200 OK\r\n\r\nevent" },
 	    &(struct http_call_options){ .data = on_data, .exclusive = true });
@@ -620,12 +528,10 @@ open_stream_delivers_and_may_free_the_client(void **state)
 	fixture_free(f);
 }
 
-static void
-silent_stream_times_out_with_its_status(void **state)
+TEST(silent_stream_times_out_with_its_status)
 {
 	struct fixture *f = fixture_new();
 
-	UNUSED(state);
 	request_raw(f, &(struct raw_server){ .head = "HTTP/1.1 200 OK\r\n\r\n" },
 	    &(struct http_call_options){ .data = on_data, .silence_s = 3,
 		.timeout_ms = 3600 * 1000 });
@@ -634,12 +540,10 @@ silent_stream_times_out_with_its_status(void **state)
 	fixture_free(f);
 }
 
-static void
-refused_stream_has_body_and_retry_after(void **state)
+TEST(refused_stream_has_body_and_retry_after)
 {
 	struct fixture *f = fixture_new();
 
-	UNUSED(state);
 	request_raw(f, &(struct raw_server){
 	    .response = "HTTP/1.1 429 Busy\r\nRetry-After: 7\r\n\r\nlater" },
 	    &(struct http_call_options){ .data = on_data });
@@ -649,33 +553,49 @@ refused_stream_has_body_and_retry_after(void **state)
 	fixture_free(f);
 }
 
-int
-main(void)
+TEST(deferred_responses_arrive)
 {
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(get_returns_status_and_body),
-		cmocka_unit_test(request_past_deadline_is_not_sent),
-		cmocka_unit_test(body_defaults_to_post),
-		cmocka_unit_test(error_status_is_not_a_transport_error),
-		cmocka_unit_test(concurrent_requests_all_complete),
-		cmocka_unit_test(too_many_calls_return_busy),
-		cmocka_unit_test(oversized_body_returns_limit),
-		cmocka_unit_test(oversized_headers_return_limit),
-		cmocka_unit_test(unresponsive_server_times_out),
-		cmocka_unit_test(garbage_is_an_error),
-		cmocka_unit_test(a_redirect_is_not_followed),
-		cmocka_unit_test(proxy_environment_is_ignored),
-		cmocka_unit_test(other_schemes_are_refused),
-		cmocka_unit_test(canceled_call_gets_no_callback),
-		cmocka_unit_test(a_callback_may_free_the_client),
-		cmocka_unit_test(stream_is_not_limited_in_size),
-		cmocka_unit_test(open_stream_delivers_and_may_free_the_client),
-		cmocka_unit_test(silent_stream_times_out_with_its_status),
-		cmocka_unit_test(refused_stream_has_body_and_retry_after),
-		cmocka_unit_test(deferred_responses_arrive),
-		cmocka_unit_test(server_stop_fails_deferred_requests),
-		cmocka_unit_test(deferred_response_survives_disconnect),
-	};
+	struct fixture *f = fixture_new();
+	size_t i;
 
-	return cmocka_run_group_tests(tests, NULL, NULL);
+	for (i = 0; i < 10; i++)
+		send_request(f, server_port(f), "/later/x",
+		    &(struct http_call_options){ 0 }, NULL);
+	wait_replies(f, 10);
+	for (i = 0; i < 10; i++)
+		assert_string_equal(f->results[i].body, "x");
+	fixture_free(f);
+}
+
+TEST(server_stop_fails_deferred_requests)
+{
+	struct fixture *f = fixture_new();
+
+	send_request(f, server_port(f), "/later/x",
+	    &(struct http_call_options){ 0 }, NULL);
+	f->later_wanted = 1;
+	IGNORE_RESULT(uv_run(&f->loop, UV_RUN_DEFAULT));
+	assert_int_equal(f->n_results, 0);
+	http_server_free(f->server);
+	f->server = NULL;
+	wait_replies(f, 1);
+	assert_true(f->results[0].status == 503 || f->results[0].e == ERR_IO);
+	fixture_free(f);
+}
+
+TEST(deferred_response_survives_disconnect)
+{
+	struct fixture *f = fixture_new();
+	struct http_call *call;
+
+	send_request(f, server_port(f), "/later/x",
+	    &(struct http_call_options){ 0 }, &call);
+	f->later_wanted = 1;
+	IGNORE_RESULT(uv_run(&f->loop, UV_RUN_DEFAULT));
+	http_call_cancel(call);
+	send_request(f, server_port(f), "/later/y",
+	    &(struct http_call_options){ 0 }, NULL);
+	wait_replies(f, 1);
+	assert_string_equal(f->results[0].body, "y");
+	fixture_free(f);
 }

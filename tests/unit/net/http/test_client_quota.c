@@ -1,14 +1,9 @@
 /* Tests the per-client quota for long-lived requests. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 #include <stdio.h>
 
 #include "base/resource_limits.h"
 #include "net/http/client_quota.h"
+#include "unit/harness.h"
 
 enum { ALL = 8, SHARE = ALL * LIMIT_CLIENT_SHARE / 100 };
 
@@ -37,8 +32,7 @@ acquire_all(struct client_quota *quota, const struct http_principal *principal,
 	return n;
 }
 
-static void
-one_client_gets_only_its_share(void **state)
+TEST(one_client_gets_only_its_share)
 {
 	const struct http_principal ann = { .certified = true,
 		.identity = { .kind = PKI_OPERATOR, .cluster = "c",
@@ -51,7 +45,6 @@ one_client_gets_only_its_share(void **state)
 		{ .remote_host = "10.0.0.1" },
 	};
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(others); i++) {
 		struct client_quota quota = { .resource = "streams", .max = ALL,
 			.warning = { .log = record_warning } };
@@ -72,26 +65,13 @@ one_client_gets_only_its_share(void **state)
 }
 
 /* Anonymous local clients cannot be distinguished from each other. */
-static void
-anonymous_client_has_only_total_limit(void **state)
+TEST(anonymous_client_has_only_total_limit)
 {
 	const struct http_principal anonymous = { .same_host = true };
 	struct client_quota quota = { .resource = "streams", .max = ALL };
 	struct quota_holder *holders[ALL];
 
-	UNUSED(state);
 	assert_int_equal(acquire_all(&quota, &anonymous, holders), ALL);
 	for (size_t k = 0; k < ALL; k++)
 		quota_release(&quota, holders[k]);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(one_client_gets_only_its_share),
-		cmocka_unit_test(anonymous_client_has_only_total_limit),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,15 +1,10 @@
 /* Tests the egress allowlist and its default deny list. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 #include <ifaddrs.h>
 #include <netdb.h>
 #include <string.h>
 
 #include "net/http/http.h"
+#include "unit/harness.h"
 
 static bool
 allows(const struct egress_allowlist *reach, const char *address)
@@ -20,8 +15,7 @@ allows(const struct egress_allowlist *reach, const char *address)
 	return e == OK;
 }
 
-static void
-default_denies_local_and_metadata_addresses(void **state)
+TEST(default_denies_local_and_metadata_addresses)
 {
 	static const char *const denied[] = { "127.0.0.1", "127.255.0.9", "0.0.0.0",
 		"169.254.169.254", "100.100.100.200", "224.0.0.1",
@@ -35,7 +29,6 @@ default_denies_local_and_metadata_addresses(void **state)
 		"fd00::77", "fec0::77", "64:ff9b::808:808" };
 	const struct egress_allowlist reach = { .n = 0 };
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(denied); i++)
 		if (allows(&reach, denied[i]))
 			fail_msg("%s is allowed", denied[i]);
@@ -44,13 +37,11 @@ default_denies_local_and_metadata_addresses(void **state)
 			fail_msg("%s is refused", allowed[i]);
 }
 
-static void
-explicit_list_allows_only_its_networks(void **state)
+TEST(explicit_list_allows_only_its_networks)
 {
 	struct egress_allowlist reach = { .n = 0 };
 	struct diag diag = { 0 };
 
-	UNUSED(state);
 	assert_int_equal(egress_allowlist_add(&reach, "10.1.0.0/15", &diag), OK);
 	assert_int_equal(egress_allowlist_add(&reach, "127.0.0.1", &diag), OK);
 	assert_int_equal(egress_allowlist_add(&reach, "fd00::/9", &diag), OK);
@@ -74,8 +65,7 @@ explicit_list_allows_only_its_networks(void **state)
 	assert_true(allows(&reach, "169.254.7.7"));
 }
 
-static void
-tenant_may_use_only_public_addresses(void **state)
+TEST(tenant_may_use_only_public_addresses)
 {
 	static const char *const denied[] = { "10.77.0.1", "172.31.0.77", "192.168.77.1",
 		"100.64.0.77", "fd00::77", "::ffff:10.77.0.1", "::10.77.0.1", "::ffff:0:10.77.0.1",
@@ -84,7 +74,6 @@ tenant_may_use_only_public_addresses(void **state)
 	const struct egress_allowlist reach = { .fallback = EGRESS_PUBLIC, .key = "some-key" };
 	struct diag diag = { 0 };
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(denied); i++) {
 		if (egress_allowlist_check(&reach, denied[i], &diag) != ERR_DENIED)
 			fail_msg("%s is allowed", denied[i]);
@@ -94,13 +83,11 @@ tenant_may_use_only_public_addresses(void **state)
 	assert_true(allows(&reach, "64:ff9b::8.8.8.8"));
 }
 
-static void
-own_address_needs_its_own_entry(void **state)
+TEST(own_address_needs_its_own_entry)
 {
 	struct ifaddrs *all;
 	char text[NI_MAXHOST];
 
-	UNUSED(state);
 	assert_int_equal(getifaddrs(&all), 0);
 	for (const struct ifaddrs *each = all; each != NULL; each = each->ifa_next) {
 		struct egress_allowlist reach = { .fallback = EGRESS_REMOTE };
@@ -118,8 +105,7 @@ own_address_needs_its_own_entry(void **state)
 	freeifaddrs(all);
 }
 
-static void
-invalid_networks_are_rejected(void **state)
+TEST(invalid_networks_are_rejected)
 {
 	static const char *const bad[] = { "", "a", "10.0.0", "10.0.0.0/",
 		"10.0.0.0/33", "10.0.0.0/-1", "10.0.0.0/8 ", "::/129",
@@ -127,7 +113,6 @@ invalid_networks_are_rejected(void **state)
 	struct egress_allowlist reach = { .n = 0 };
 	struct diag diag = { 0 };
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(bad); i++)
 		if (egress_allowlist_add(&reach, bad[i], &diag) != ERR_INVAL)
 			fail_msg("%s is a network", bad[i]);
@@ -136,8 +121,7 @@ invalid_networks_are_rejected(void **state)
 	assert_int_equal(egress_allowlist_add(&reach, "::1", &diag), ERR_LIMIT);
 }
 
-static void
-url_with_denied_address_is_rejected(void **state)
+TEST(url_with_denied_address_is_rejected)
 {
 	static const struct {
 		const char *url;
@@ -156,24 +140,8 @@ url_with_denied_address_is_rejected(void **state)
 	const struct egress_allowlist reach = { .n = 0 };
 	struct diag diag = { 0 };
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++)
 		if (http_url_check_allowlist(cases[i].url, &reach, &diag) !=
 		    cases[i].e)
 			fail_msg("%s", cases[i].url);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(default_denies_local_and_metadata_addresses),
-		cmocka_unit_test(explicit_list_allows_only_its_networks),
-		cmocka_unit_test(tenant_may_use_only_public_addresses),
-		cmocka_unit_test(own_address_needs_its_own_entry),
-		cmocka_unit_test(invalid_networks_are_rejected),
-		cmocka_unit_test(url_with_denied_address_is_rejected),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,20 +1,12 @@
 /* Tests gzip compression, multi-member streams and the output limit. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "net/http/http.h"
+#include "unit/harness.h"
 
-static void
-decompression_bomb_hits_limit(void **state)
+TEST(decompression_bomb_hits_limit)
 {
 	struct buf text = { 0 }, out = { 0 };
 	struct diag diag = { 0 };
 
-	UNUSED(state);
 	for (unsigned i = 0; i < 1000; i++)
 		buf_printf(&text, "%1000s", "");
 	gzip_compress(&text);
@@ -28,13 +20,11 @@ decompression_bomb_hits_limit(void **state)
 	buf_fini(&out);
 }
 
-static void
-only_one_layer_is_decompressed(void **state)
+TEST(only_one_layer_is_decompressed)
 {
 	struct buf text = { 0 }, once = { 0 }, out = { 0 };
 	struct diag diag = { 0 };
 
-	UNUSED(state);
 	buf_add_c(&text, "{}");
 	gzip_compress(&text);
 	buf_add_str(&once, buf_str(&text));
@@ -46,13 +36,11 @@ only_one_layer_is_decompressed(void **state)
 	buf_fini(&out);
 }
 
-static void
-members_concatenate_and_junk_is_rejected(void **state)
+TEST(members_concatenate_and_junk_is_rejected)
 {
 	struct buf text = { 0 }, more = { 0 }, out = { 0 };
 	struct diag diag = { 0 };
 
-	UNUSED(state);
 	buf_add_c(&text, "one");
 	buf_add_c(&more, "one");
 	gzip_compress(&text);
@@ -69,16 +57,4 @@ members_concatenate_and_junk_is_rejected(void **state)
 	buf_fini(&text);
 	buf_fini(&more);
 	buf_fini(&out);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(decompression_bomb_hits_limit),
-		cmocka_unit_test(only_one_layer_is_decompressed),
-		cmocka_unit_test(members_concatenate_and_junk_is_rejected),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

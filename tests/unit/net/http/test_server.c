@@ -1,12 +1,6 @@
 /* Tests the HTTP server over real sockets. The client runs on a thread with
  * blocking sockets. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
 #include <arpa/inet.h>
-#include <cmocka.h>
 #include <pthread.h>
 #include <signal.h>
 #include <stdio.h>
@@ -19,6 +13,7 @@
 
 #include "base/resource_limits.h"
 #include "net/http/http.h"
+#include "unit/harness.h"
 
 enum {
 	TIMEOUT_S = 20, /* generous response timeout */
@@ -326,10 +321,8 @@ expect(const char *request, const char *status, const char *body)
 
 #define HEAD " HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n"
 
-static void
-a_request_reaches_its_route(void **state)
+TEST(a_request_reaches_its_route)
 {
-	UNUSED(state);
 	expect("POST /v1/echo" HEAD "Content-Length: 5\r\n\r\nhello", "200",
 	    "\r\n\r\nPOST /v1/echo [] hello");
 	expect("GET /v1/things/a/b%20c" HEAD "\r\n", "200",
@@ -337,29 +330,21 @@ a_request_reaches_its_route(void **state)
 	expect("HEAD /v1/things/a" HEAD "\r\n", "200", "Content-Length: ");
 }
 
-/* A pipelining client must not starve others. */
-static void
-pipelined_requests_yield_to_loop(void **state)
+TEST(route_without_permission_does_not_start)
 {
-	struct buf request = { 0 };
-	char *response;
+	const struct http_route route = { .method = "GET", .path = "/new", .fn = echo };
+	const struct http_config config = { .listener.address = "127.0.0.1:0",
+		.routes = &route, .n_routes = 1 };
+	struct http_server *server;
+	uv_loop_t loop;
 
-	UNUSED(state);
-	for (int i = 0; i < 99; i++)
-		buf_add_c(&request, "GET /v1/turn HTTP/1.1\r\n"
-		    "Host: localhost\r\n\r\n");
-	buf_add_c(&request, "GET /v1/turn" HEAD "\r\n");
-	response = exchange("127.0.0.1:0", buf_str(&request));
-	assert_int_equal(iteration.all, 100);
-	assert_in_range(iteration.max, 1, 10); /* One iteration can poll more than once. */
-	mem_free(response);
-	buf_fini(&request);
+	assert_int_equal(uv_loop_init(&loop), 0);
+	assert_int_equal(http_server_new(&loop, &config, &server, NULL), ERR_INVAL);
+	assert_int_equal(uv_loop_close(&loop), 0);
 }
 
-static void
-errors_have_status_body_and_headers(void **state)
+TEST(errors_have_status_body_and_headers)
 {
-	UNUSED(state);
 	expect("GET /v1/things/" HEAD "\r\n", "404", "no such path");
 	expect("GET /nothing" HEAD "\r\n", "404", "no such path: /nothing");
 	expect("GET /v1/echo" HEAD "\r\n", "405", "does not support GET");
@@ -369,12 +354,10 @@ errors_have_status_body_and_headers(void **state)
 	expect("GET /v1/refuse" HEAD "\r\n", "503", "Retry-After: 7\r\n");
 }
 
-static void
-response_has_headers_and_compression(void **state)
+TEST(response_has_headers_and_compression)
 {
 	char *response;
 
-	UNUSED(state);
 	expect("GET /v1/dress" HEAD "\r\n", "200", "ETag: \"7\"\r\n");
 	expect("GET /v1/dress" HEAD "\r\n", "200", "aaaaaaaa");
 	response = exchange("127.0.0.1:0",
@@ -390,12 +373,10 @@ response_has_headers_and_compression(void **state)
 	mem_free(response);
 }
 
-static void
-stream_delivers_all_chunks(void **state)
+TEST(stream_delivers_all_chunks)
 {
 	char *response;
 
-	UNUSED(state);
 	streamer = (struct streamer){ .chunks = 3 };
 	response = exchange("127.0.0.1:0", STR("GET /v1/follow" HEAD "\r\n"));
 	assert_non_null(strstr(response, "text/event-stream"));
@@ -408,10 +389,8 @@ stream_delivers_all_chunks(void **state)
 }
 
 /* The backlog overflows before the client can read anything. */
-static void
-lagging_stream_reader_is_dropped(void **state)
+TEST(lagging_stream_reader_is_dropped)
 {
-	UNUSED(state);
 	streamer = (struct streamer){ .chunks = 9, .flood = true };
 	mem_free(exchange("127.0.0.1:0", STR("GET /v1/follow" HEAD "\r\n")));
 	assert_true(streamer.refused);
@@ -419,8 +398,7 @@ lagging_stream_reader_is_dropped(void **state)
 }
 
 /* Cross-site and DNS rebinding requests must fail. */
-static void
-foreign_host_or_origin_is_forbidden(void **state)
+TEST(foreign_host_or_origin_is_forbidden)
 {
 	static const struct {
 		const char *headers, *status;
@@ -439,7 +417,6 @@ foreign_host_or_origin_is_forbidden(void **state)
 	};
 	char request[256];
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
 		snprintf(request, sizeof(request), "GET /v1/things/a HTTP/1.1"
 		    "\r\n%sConnection: close\r\n\r\n", rows[i].headers);
@@ -448,34 +425,28 @@ foreign_host_or_origin_is_forbidden(void **state)
 }
 
 /* For example, nginx forwards its client's headers. */
-static void
-any_host_route_skips_origin_check(void **state)
+TEST(any_host_route_skips_origin_check)
 {
-	UNUSED(state);
 	expect("GET /v1/asked HTTP/1.1\r\nHost: shop.example\r\n"
 	    "Origin: https://shop.example\r\nConnection: close\r\n\r\n", "200",
 	    "/v1/asked");
 }
 
-static void
-garbage_reaches_no_route(void **state)
+TEST(garbage_reaches_no_route)
 {
 	static const char garbage[] = "nonsense\r\n\r\n";
 	char *response = exchange("127.0.0.1:0", str_from_c(garbage));
 
-	UNUSED(state);
 	assert_true(response[0] == '\0' ||
 	    strncmp(response, "HTTP/1.1 4", 10) == 0);
 	mem_free(response);
 }
 
-static void
-a_body_past_the_limit_is_refused(void **state)
+TEST(a_body_past_the_limit_is_refused)
 {
 	struct buf request = { 0 };
 	char *response;
 
-	UNUSED(state);
 	buf_printf(&request, "POST /v1/echo" HEAD "Content-Length: %d\r\n\r\n",
 	    HTTP_BODY_MAX + 1);
 	buf_reserve(&request, HTTP_BODY_MAX + 1);
@@ -488,13 +459,11 @@ a_body_past_the_limit_is_refused(void **state)
 }
 
 /* The whole body arrives at once, so no later event wakes the server. */
-static void
-large_body_is_read_completely(void **state)
+TEST(large_body_is_read_completely)
 {
 	struct buf request = { 0 };
 	char *response;
 
-	UNUSED(state);
 	buf_printf(&request, "POST /v1/echo" HEAD "Content-Length: %d\r\n\r\n",
 	    HTTP_BODY_MAX);
 	buf_reserve(&request, HTTP_BODY_MAX);
@@ -507,13 +476,11 @@ large_body_is_read_completely(void **state)
 	buf_fini(&request);
 }
 
-static void
-unix_socket_serves_requests(void **state)
+TEST(unix_socket_serves_requests)
 {
 	char address[64];
 	char *response;
 
-	UNUSED(state);
 	IGNORE_RESULT(snprintf(address, sizeof(address), "unix:/tmp/regent-http-%d",
 	    (int)getpid()));
 	response = exchange(address, STR("GET /v1/things/x" HEAD "\r\n"));
@@ -534,24 +501,20 @@ serve_at(const char *address, unsigned mode, struct http_server **ret,
 }
 
 /* Keep-alive connections must not use up all slots. */
-static void
-many_idle_connections_leave_room_for_others(void **state)
+TEST(many_idle_connections_leave_room_for_others)
 {
 	char *response = exchange_with_extra("127.0.0.1:0",
 	    STR("GET /v1/things/y" HEAD "\r\n"), "/v1/things/x", EXTRA_MAX);
 
-	UNUSED(state);
 	assert_memory_equal(response, "HTTP/1.1 200", 12);
 	mem_free(response);
 }
 
-static void
-unread_large_responses_do_not_block_small_ones(void **state)
+TEST(unread_large_responses_do_not_block_small_ones)
 {
 	char *response = exchange_with_extra("127.0.0.1:0",
 	    STR("GET /v1/fill" HEAD "\r\n"), "/v1/fill", 2);
 
-	UNUSED(state);
 	assert_memory_equal(response, "HTTP/1.1 503", 12);
 	assert_non_null(strstr(response, "Retry-After: 1\r\n"));
 	mem_free(response);
@@ -562,8 +525,7 @@ unread_large_responses_do_not_block_small_ones(void **state)
 }
 
 /* Binding must replace neither a regular file nor a live socket. */
-static void
-unix_socket_does_not_replace_used_path(void **state)
+TEST(unix_socket_does_not_replace_used_path)
 {
 	struct http_server *server, *other;
 	char address[64];
@@ -571,7 +533,6 @@ unix_socket_does_not_replace_used_path(void **state)
 	struct stat st;
 	uv_loop_t loop;
 
-	UNUSED(state);
 	IGNORE_RESULT(snprintf(address, sizeof(address), "unix:/tmp/regent-http-%d",
 	    (int)getpid()));
 	assert_int_equal(uv_loop_init(&loop), 0);
@@ -587,9 +548,25 @@ unix_socket_does_not_replace_used_path(void **state)
 	assert_int_equal(uv_loop_close(&loop), 0);
 }
 
+/* A pipelining client must not starve others. */
+TEST(pipelined_requests_yield_to_loop)
+{
+	struct buf request = { 0 };
+	char *response;
+
+	for (int i = 0; i < 99; i++)
+		buf_add_c(&request, "GET /v1/turn HTTP/1.1\r\n"
+		    "Host: localhost\r\n\r\n");
+	buf_add_c(&request, "GET /v1/turn" HEAD "\r\n");
+	response = exchange("127.0.0.1:0", buf_str(&request));
+	assert_int_equal(iteration.all, 100);
+	assert_in_range(iteration.max, 1, 10); /* One iteration can poll more than once. */
+	mem_free(response);
+	buf_fini(&request);
+}
+
 /* No client gets a second response while another waits for its first. */
-static void
-slow_requests_are_scheduled_round_robin(void **state)
+TEST(slow_requests_are_scheduled_round_robin)
 {
 #define DAWDLE "GET /v1/dawdle HTTP/1.1\r\nHost: localhost\r\n\r\n"
 	const struct http_config config = { .listener.address = "127.0.0.1:0",
@@ -601,7 +578,6 @@ slow_requests_are_scheduled_round_robin(void **state)
 	int fds[5];
 	char byte;
 
-	UNUSED(state);
 	assert_int_equal(uv_loop_init(&loop), 0);
 	assert_int_equal(http_server_new(&loop, &config, &server, NULL), OK);
 	client.port = http_server_port(server);
@@ -626,8 +602,7 @@ slow_requests_are_scheduled_round_robin(void **state)
 	iteration.all = iteration.max = 0;
 }
 
-static void
-a_wrong_address_is_refused(void **state)
+TEST(a_wrong_address_is_refused)
 {
 	static const struct {
 		const char *address;
@@ -643,7 +618,6 @@ a_wrong_address_is_refused(void **state)
 	uv_loop_t loop;
 	size_t i;
 
-	UNUSED(state);
 	assert_int_equal(uv_loop_init(&loop), 0);
 	for (i = 0; i < ARRAY_LEN(wrong); i++) {
 		struct http_config config = {
@@ -658,29 +632,12 @@ a_wrong_address_is_refused(void **state)
 	assert_int_equal(uv_loop_close(&loop), 0);
 }
 
-static void
-route_without_permission_does_not_start(void **state)
-{
-	const struct http_route route = { .method = "GET", .path = "/new", .fn = echo };
-	const struct http_config config = { .listener.address = "127.0.0.1:0",
-		.routes = &route, .n_routes = 1 };
-	struct http_server *server;
-	uv_loop_t loop;
-
-	UNUSED(state);
-	assert_int_equal(uv_loop_init(&loop), 0);
-	assert_int_equal(http_server_new(&loop, &config, &server, NULL), ERR_INVAL);
-	assert_int_equal(uv_loop_close(&loop), 0);
-}
-
-static void
-completing_inside_handler_aborts(void **state)
+TEST(completing_inside_handler_aborts)
 {
 	const struct rlimit none = { 0 };
 	int status;
 	pid_t pid = fork();
 
-	UNUSED(state);
 	if (pid == 0) {
 		IGNORE_RESULT(setrlimit(RLIMIT_CORE, &none));
 		mem_free(exchange("127.0.0.1:0",
@@ -693,8 +650,7 @@ completing_inside_handler_aborts(void **state)
 }
 
 /* The handlers' dependencies may already be freed. */
-static void
-stopping_server_calls_no_handler(void **state)
+TEST(stopping_server_calls_no_handler)
 {
 	struct metrics *metrics = metrics_new();
 	const struct http_config config = { .listener.address = "127.0.0.1:0",
@@ -710,7 +666,6 @@ stopping_server_calls_no_handler(void **state)
 	uv_loop_t loop;
 	int fd;
 
-	UNUSED(state);
 	assert_int_equal(uv_loop_init(&loop), 0);
 	assert_int_equal(http_server_new(&loop, &config, &server, &diag), OK);
 	client.port = http_server_port(server);
@@ -730,33 +685,4 @@ stopping_server_calls_no_handler(void **state)
 	assert_null(strstr(response, " 200 "));
 	close(fd);
 	assert_int_equal(uv_loop_close(&loop), 0);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_request_reaches_its_route),
-		cmocka_unit_test(route_without_permission_does_not_start),
-		cmocka_unit_test(errors_have_status_body_and_headers),
-		cmocka_unit_test(response_has_headers_and_compression),
-		cmocka_unit_test(stream_delivers_all_chunks),
-		cmocka_unit_test(lagging_stream_reader_is_dropped),
-		cmocka_unit_test(foreign_host_or_origin_is_forbidden),
-		cmocka_unit_test(any_host_route_skips_origin_check),
-		cmocka_unit_test(garbage_reaches_no_route),
-		cmocka_unit_test(a_body_past_the_limit_is_refused),
-		cmocka_unit_test(large_body_is_read_completely),
-		cmocka_unit_test(unix_socket_serves_requests),
-		cmocka_unit_test(many_idle_connections_leave_room_for_others),
-		cmocka_unit_test(unread_large_responses_do_not_block_small_ones),
-		cmocka_unit_test(unix_socket_does_not_replace_used_path),
-		cmocka_unit_test(pipelined_requests_yield_to_loop),
-		cmocka_unit_test(slow_requests_are_scheduled_round_robin),
-		cmocka_unit_test(a_wrong_address_is_refused),
-		cmocka_unit_test(completing_inside_handler_aborts),
-		cmocka_unit_test(stopping_server_calls_no_handler),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

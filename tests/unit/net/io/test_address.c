@@ -1,14 +1,8 @@
 /* Tests parsing and formatting of socket addresses. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include <string.h>
 
 #include "net/net.h"
+#include "unit/harness.h"
 
 static const struct {
 	const char *text;
@@ -36,10 +30,8 @@ static const struct {
 	{ ":80", NULL, false, false },
 };
 
-static void
-addresses_are_read_and_written(void **state)
+TEST(addresses_are_read_and_written)
 {
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		char text[NET_ADDRESS_TEXT_MAX];
 		struct net_address address;
@@ -61,29 +53,12 @@ addresses_are_read_and_written(void **state)
 	}
 }
 
-static void
-an_address_that_is_too_long_is_refused(void **state)
-{
-	char text[300];
-	struct net_address address;
-
-	UNUSED(state);
-	memset(text, 'a', sizeof(text) - 1);
-	text[sizeof(text) - 1] = 0;
-	text[0] = '/';
-	assert_int_equal(net_address_parse(text, &address, NULL), ERR_INVAL);
-	text[120] = 0; /* fits the address text but not sun_path */
-	assert_int_equal(net_address_parse(text, &address, NULL), ERR_INVAL);
-}
-
-static void
-remote_addresses_may_be_dns_names(void **state)
+TEST(remote_addresses_may_be_dns_names)
 {
 	static const char *const invalid[] = { "ctl1.example", "10.0.0.256:80",
 		"10.1:80", "a b:80", "[ctl1]:80", "http://ctl1:80", ":80" };
 	struct net_address address;
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(invalid); i++)
 		assert_int_equal(net_address_parse_remote(invalid[i], &address, NULL),
 		    ERR_INVAL);
@@ -93,14 +68,15 @@ remote_addresses_may_be_dns_names(void **state)
 	assert_true(!address.is_name && net_address_is_local(&address));
 }
 
-int
-main(void)
+TEST(an_address_that_is_too_long_is_refused)
 {
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(addresses_are_read_and_written),
-		cmocka_unit_test(remote_addresses_may_be_dns_names),
-		cmocka_unit_test(an_address_that_is_too_long_is_refused),
-	};
+	char text[300];
+	struct net_address address;
 
-	return cmocka_run_group_tests(tests, NULL, NULL);
+	memset(text, 'a', sizeof(text) - 1);
+	text[sizeof(text) - 1] = 0;
+	text[0] = '/';
+	assert_int_equal(net_address_parse(text, &address, NULL), ERR_INVAL);
+	text[120] = 0; /* fits the address text but not sun_path */
+	assert_int_equal(net_address_parse(text, &address, NULL), ERR_INVAL);
 }

@@ -1,20 +1,12 @@
 /* Tests connection limits and the eviction order. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "net/io/conn_limit.h"
+#include "unit/harness.h"
 
-static void
-eviction_prefers_silent_then_oldest(void **state)
+TEST(eviction_prefers_silent_then_oldest)
 {
 	struct conn_limit places = { .unauthenticated_max = 2 };
 	struct conn_slot p[4] = { 0 };
 
-	UNUSED(state);
 	conn_limit_add(&places, &p[0], STR("a"));
 	conn_limit_add(&places, &p[1], STR("a"));
 	assert_null(conn_limit_pick_victim(&places, &p[1]));
@@ -31,13 +23,11 @@ eviction_prefers_silent_then_oldest(void **state)
 	conn_limit_fini(&places);
 }
 
-static void
-new_connection_loses_to_authenticated_ones(void **state)
+TEST(new_connection_loses_to_authenticated_ones)
 {
 	struct conn_limit places = { .unauthenticated_max = 9, .all_max = 2 };
 	struct conn_slot p[3] = { 0 };
 
-	UNUSED(state);
 	for (int i = 0; i < 3; i++) {
 		conn_limit_add(&places, &p[i], STR("a"));
 		if (i < 2)
@@ -50,14 +40,12 @@ new_connection_loses_to_authenticated_ones(void **state)
 }
 
 /* A flooding host can only evict its own connections. */
-static void
-host_over_its_share_evicts_its_own(void **state)
+TEST(host_over_its_share_evicts_its_own)
 {
 	struct conn_limit places = { .unauthenticated_max = 9, .all_max = 9,
 		.host_max = 2 };
 	struct conn_slot p[4] = { 0 };
 
-	UNUSED(state);
 	conn_limit_add(&places, &p[0], STR("b"));
 	conn_limit_add(&places, &p[1], STR("a"));
 	conn_limit_add(&places, &p[2], STR("a"));
@@ -69,13 +57,11 @@ host_over_its_share_evicts_its_own(void **state)
 	conn_limit_fini(&places);
 }
 
-static void
-partial_bytes_are_summed(void **state)
+TEST(partial_bytes_are_summed)
 {
 	struct conn_limit places = { 0 };
 	struct conn_slot p[2] = { 0 };
 
-	UNUSED(state);
 	conn_limit_add(&places, &p[0], STR("a"));
 	conn_limit_add(&places, &p[1], STR("a"));
 	conn_limit_set_partial(&places, &p[0], 100);
@@ -86,18 +72,4 @@ partial_bytes_are_summed(void **state)
 	assert_int_equal(places.partial, 10);
 	conn_limit_remove(&places, &p[0]);
 	conn_limit_fini(&places);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(
-		    eviction_prefers_silent_then_oldest),
-		cmocka_unit_test(new_connection_loses_to_authenticated_ones),
-		cmocka_unit_test(host_over_its_share_evicts_its_own),
-		cmocka_unit_test(partial_bytes_are_summed),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

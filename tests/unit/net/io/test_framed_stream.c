@@ -1,11 +1,4 @@
 /* Tests framed streams and listeners over real sockets. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include <arpa/inet.h>
 #include <netdb.h>
 #include <netinet/in.h>
@@ -16,6 +9,7 @@
 #include <unistd.h>
 
 #include "net/net.h"
+#include "unit/harness.h"
 
 enum { FRAME_MAX = 1 << 20 };
 
@@ -171,15 +165,15 @@ teardown(void **state)
 	return 0;
 }
 
-static void
-frames_of_all_sizes_round_trip(void **state)
+TEST_FIXTURE(setup, teardown);
+
+TEST(frames_of_all_sizes_round_trip)
 {
 	static char bytes[FRAME_MAX];
 	const size_t sizes[] = { 0, 1, 3, 65532, 65536, 70000, FRAME_MAX };
 	struct end server = { .echo = true }, client = { 0 };
 	struct net_address address;
 
-	UNUSED(state);
 	memset(bytes, 'x', sizeof(bytes));
 	listen_any(&server, &limits, &address);
 	dial(&address, &limits, &client);
@@ -200,14 +194,12 @@ frames_of_all_sizes_round_trip(void **state)
 	assert_int_equal(server.reason, ERR_CLOSED);
 }
 
-static void
-parts_become_one_frame(void **state)
+TEST(parts_become_one_frame)
 {
 	const struct str parts[] = { STR("one "), STR(""), STR("frame") };
 	struct end server = { 0 }, client = { 0 };
 	struct net_address address;
 
-	UNUSED(state);
 	listen_any(&server, &limits, &address);
 	dial(&address, &limits, &client);
 	run_until(&client.n_opened, 1);
@@ -218,14 +210,12 @@ parts_become_one_frame(void **state)
 	run_until(&server.n_closed, 1);
 }
 
-static void
-oversized_length_prefix_closes_stream(void **state)
+TEST(oversized_length_prefix_closes_stream)
 {
 	struct end server = { 0 };
 	struct net_address address;
 	int fd;
 
-	UNUSED(state);
 	listen_any(&server, &limits, &address);
 	fd = dial_raw(&address);
 	assert_int_equal(write(fd, "\x40\0\0\0x", 5), 5);
@@ -235,15 +225,13 @@ oversized_length_prefix_closes_stream(void **state)
 	close(fd);
 }
 
-static void
-incomplete_frame_times_out(void **state)
+TEST(incomplete_frame_times_out)
 {
 	struct net_stream_config config = limits;
 	struct end server = { 0 };
 	struct net_address address;
 	int fd;
 
-	UNUSED(state);
 	config.frame_timeout_ms = 60;
 	listen_any(&server, &config, &address);
 	fd = dial_raw(&address);
@@ -253,15 +241,13 @@ incomplete_frame_times_out(void **state)
 	close(fd);
 }
 
-static void
-idle_peer_times_out(void **state)
+TEST(idle_peer_times_out)
 {
 	struct net_stream_config config = limits;
 	struct end server = { 0 };
 	struct net_address address;
 	int fd;
 
-	UNUSED(state);
 	config.idle_timeout_ms = 60;
 	listen_any(&server, &config, &address);
 	fd = dial_raw(&address);
@@ -271,14 +257,12 @@ idle_peer_times_out(void **state)
 	close(fd);
 }
 
-static void
-eof_inside_frame_is_reported(void **state)
+TEST(eof_inside_frame_is_reported)
 {
 	struct end server = { 0 };
 	struct net_address address;
 	int fd;
 
-	UNUSED(state);
 	listen_any(&server, &limits, &address);
 	fd = dial_raw(&address);
 	assert_int_equal(write(fd, "\0\0\0\x09half", 8), 8);
@@ -288,8 +272,7 @@ eof_inside_frame_is_reported(void **state)
 	assert_non_null(strstr(server.diag.text, "middle of a frame"));
 }
 
-static void
-a_peer_that_does_not_read_gets_a_bounded_queue(void **state)
+TEST(a_peer_that_does_not_read_gets_a_bounded_queue)
 {
 	static char bytes[FRAME_MAX];
 	struct net_stream_config config = limits;
@@ -299,7 +282,6 @@ a_peer_that_does_not_read_gets_a_bounded_queue(void **state)
 	int fd;
 	unsigned n;
 
-	UNUSED(state);
 	config.write_timeout_ms = 80;
 	listen_any(&server, &config, &address);
 	fd = dial_raw(&address);
@@ -313,13 +295,11 @@ a_peer_that_does_not_read_gets_a_bounded_queue(void **state)
 	close(fd);
 }
 
-static void
-refused_connection_is_reported_on_close(void **state)
+TEST(refused_connection_is_reported_on_close)
 {
 	struct end client = { 0 };
 	struct net_address address;
 
-	UNUSED(state);
 	assert_int_equal(net_address_parse("127.0.0.1:1", &address, NULL), OK);
 	dial(&address, &limits, &client);
 	assert_int_equal(client.n_closed, 0);
@@ -355,15 +335,13 @@ freeaddrinfo(struct addrinfo *info)
 	UNUSED(info);
 }
 
-static void
-names_are_resolved_without_blocking_the_loop(void **state)
+TEST(names_are_resolved_without_blocking_the_loop)
 {
 	struct end server = { 0 }, client = { 0 }, canceled = { 0 }, unknown = { 0 };
 	struct end moved = { 0 };
 	struct net_address address;
 	char text[64];
 
-	UNUSED(state);
 	snprintf(text, sizeof(text), "known.example:%u",
 	    net_listener_port(listen_any(&server, &limits, &address)));
 	assert_int_equal(net_address_parse_remote(text, &address, NULL), OK);
@@ -391,15 +369,13 @@ names_are_resolved_without_blocking_the_loop(void **state)
 	assert_int_equal(unknown.reason, ERR_NOTFOUND);
 }
 
-static void
-write_after_reset_raises_no_sigpipe(void **state)
+TEST(write_after_reset_raises_no_sigpipe)
 {
 	struct end server = { 0 };
 	struct net_address address;
 	struct linger linger = { .l_onoff = 1, .l_linger = 0 };
 	int fd;
 
-	UNUSED(state);
 	listen_any(&server, &limits, &address);
 	fd = dial_raw(&address);
 	run_until(&server.n_opened, 1);
@@ -413,13 +389,11 @@ write_after_reset_raises_no_sigpipe(void **state)
 	assert_int_not_equal(server.reason, OK);
 }
 
-static void
-close_in_on_frame_stops_delivery(void **state)
+TEST(close_in_on_frame_stops_delivery)
 {
 	struct end server = { .close_at_frame = true }, client = { 0 };
 	struct net_address address;
 
-	UNUSED(state);
 	listen_any(&server, &limits, &address);
 	dial(&address, &limits, &client);
 	run_until(&client.n_opened, 1);
@@ -431,15 +405,13 @@ close_in_on_frame_stops_delivery(void **state)
 	assert_int_equal(server.reason, OK);
 }
 
-static void
-finish_flushes_send_queue(void **state)
+TEST(finish_flushes_send_queue)
 {
 	static char bytes[FRAME_MAX];
 	struct end server = { .finish_at_frame = true, .echo = true };
 	struct end client = { 0 };
 	struct net_address address;
 
-	UNUSED(state);
 	listen_any(&server, &limits, &address);
 	dial(&address, &limits, &client);
 	run_until(&client.n_opened, 1);
@@ -450,15 +422,13 @@ finish_flushes_send_queue(void **state)
 	assert_int_equal(client.n_bytes, sizeof(bytes));
 }
 
-static void
-batched_frames_use_one_write(void **state)
+TEST(batched_frames_use_one_write)
 {
 	static char bytes[FRAME_MAX];
 	struct net_stream_config gathers = limits;
 	struct end server = { 0 }, client = { 0 };
 	struct net_address address;
 
-	UNUSED(state);
 	gathers.batch_writes = true;
 	listen_any(&server, &limits, &address);
 	dial(&address, &gathers, &client);
@@ -483,15 +453,13 @@ batched_frames_use_one_write(void **state)
 	assert_string_equal(server.last, "last");
 }
 
-static void
-more_connections_than_allowed_are_closed(void **state)
+TEST(more_connections_than_allowed_are_closed)
 {
 	struct end server = { 0 };
 	struct end clients[3] = { 0 };
 	struct net_listener *listener;
 	struct net_address address;
 
-	UNUSED(state);
 	listener = listen_any(&server, &limits, &address);
 	server.close_listener = NULL;
 	for (int i = 0; i < 3; i++) {
@@ -506,8 +474,7 @@ more_connections_than_allowed_are_closed(void **state)
 	run_until(&server.n_closed, 2);
 }
 
-static void
-unix_socket_reports_peer_credentials(void **state)
+TEST(unix_socket_reports_peer_credentials)
 {
 	struct net_listener_config config = {
 		.stream = limits, .streams_max = 2,
@@ -521,7 +488,6 @@ unix_socket_reports_peer_credentials(void **state)
 	gid_t gid;
 	pid_t pid;
 
-	UNUSED(state);
 	assert_non_null(mkdtemp(dir));
 	snprintf(path, sizeof(path), "%s/socket", dir);
 	assert_int_equal(net_address_parse(path, &address, NULL), OK);
@@ -545,8 +511,7 @@ unix_socket_reports_peer_credentials(void **state)
 	assert_int_equal(rmdir(dir), 0);
 }
 
-static void
-stale_unix_socket_is_replaced(void **state)
+TEST(stale_unix_socket_is_replaced)
 {
 	struct net_listener_config config = {
 		.stream = limits, .streams_max = 2,
@@ -557,7 +522,6 @@ stale_unix_socket_is_replaced(void **state)
 	struct end server = { 0 };
 	int fd;
 
-	UNUSED(state);
 	assert_non_null(mkdtemp(dir));
 	snprintf(path, sizeof(path), "%s/socket", dir);
 	assert_int_equal(net_address_parse(path, &address, NULL), OK);
@@ -572,8 +536,7 @@ stale_unix_socket_is_replaced(void **state)
 	assert_int_equal(rmdir(dir), 0);
 }
 
-static void
-remote_plaintext_listener_is_denied(void **state)
+TEST(remote_plaintext_listener_is_denied)
 {
 	struct net_listener_config config = {
 		.stream = limits, .streams_max = 2,
@@ -583,36 +546,8 @@ remote_plaintext_listener_is_denied(void **state)
 	struct end server = { 0 };
 	struct diag diag;
 
-	UNUSED(state);
 	assert_int_equal(net_address_parse("0.0.0.0:0", &address, NULL), OK);
 	assert_int_equal(net_listen(&loop, &address, &config, &ops, &server,
 	    &listener, &diag), ERR_DENIED);
 	assert_non_null(strstr(diag.text, "--pki-dir"));
-}
-
-int
-main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-	const struct CMUnitTest tests[] = {
-		TEST(frames_of_all_sizes_round_trip),
-		TEST(parts_become_one_frame),
-		TEST(oversized_length_prefix_closes_stream),
-		TEST(incomplete_frame_times_out),
-		TEST(idle_peer_times_out),
-		TEST(eof_inside_frame_is_reported),
-		TEST(a_peer_that_does_not_read_gets_a_bounded_queue),
-		TEST(refused_connection_is_reported_on_close),
-		TEST(names_are_resolved_without_blocking_the_loop),
-		TEST(write_after_reset_raises_no_sigpipe),
-		TEST(close_in_on_frame_stops_delivery),
-		TEST(finish_flushes_send_queue),
-		TEST(batched_frames_use_one_write),
-		TEST(more_connections_than_allowed_are_closed),
-		TEST(unix_socket_reports_peer_credentials),
-		TEST(stale_unix_socket_is_replaced),
-		TEST(remote_plaintext_listener_is_denied),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -181,14 +181,14 @@ teardown(void **state)
 	return certs_teardown(state);
 }
 
-static void
-frames_round_trip_over_mutual_tls(void **state)
+TEST_FIXTURE(setup, teardown);
+
+TEST(frames_round_trip_over_mutual_tls)
 {
 	static char bytes[FRAME_MAX];
 	const size_t sizes[] = { 0, 1, 16384, 65536, 70000, FRAME_MAX };
 	size_t sum = 0;
 
-	UNUSED(state);
 	listen_to(UNAUTHENTICATED_MAX, 10000);
 	dial(w.two);
 	RUN_UNTIL(w.client.n_opened == 1 && w.server.n_opened == 1);
@@ -207,8 +207,7 @@ frames_round_trip_over_mutual_tls(void **state)
 }
 
 /* The client's credentials are replaced by those of another CA. */
-static void
-recheck_fails_after_ca_change(void **state)
+TEST(recheck_fails_after_ca_change)
 {
 	listen_to(UNAUTHENTICATED_MAX, 10000);
 	dial(w.two);
@@ -224,13 +223,11 @@ recheck_fails_after_ca_change(void **state)
 	assert_int_equal(net_stream_recheck(w.server.stream, NULL), OK);
 }
 
-static void
-failed_handshake_never_opens_stream(void **state)
+TEST(failed_handshake_never_opens_stream)
 {
 	static struct handshake_budget budget;
 	int fd;
 
-	UNUSED(state);
 	w.budget = &budget;
 	listen_to(UNAUTHENTICATED_MAX, 10000);
 	dial(w.foreign);
@@ -247,12 +244,10 @@ failed_handshake_never_opens_stream(void **state)
 	close(fd);
 }
 
-static void
-idle_connections_are_evicted_first(void **state)
+TEST(idle_connections_are_evicted_first)
 {
 	int fds[2 * UNAUTHENTICATED_MAX];
 
-	UNUSED(state);
 	w.server.keep = true;
 	listen_to(UNAUTHENTICATED_MAX, 10000);
 	dial(w.two);
@@ -275,12 +270,10 @@ idle_connections_are_evicted_first(void **state)
 		close(fds[i]);
 }
 
-static void
-unauthenticated_stream_times_out(void **state)
+TEST(unauthenticated_stream_times_out)
 {
 	int fd;
 
-	UNUSED(state);
 	listen_to(UNAUTHENTICATED_MAX, 300);
 	fd = dial_raw();
 	assert_int_equal(write(fd, "\26\3\1", 3), 3);
@@ -305,48 +298,10 @@ count_answered(const int fds[], size_t n)
 	return answered;
 }
 
-/* Replaying a ClientHello is free for an attacker but costs the server CPU time. */
-static void
-handshake_flood_does_not_block_loop(void **state)
-{
-	struct pki_session *session = pki_session_new(w.two, true);
-	struct buf hello = { 0 }, plain = { 0 };
-	int fds[300];
-
-	UNUSED(state);
-	assert_int_equal(pki_session_read(session, NULL, 0, &plain, &hello,
-			     NULL), OK);
-	listen_to(2 * ARRAY_LEN(fds), 20000);
-	for (size_t i = 0; i < ARRAY_LEN(fds); i++) {
-		fds[i] = dial_raw();
-		/* Since 1.45, libuv accepts one connection per iteration. */
-		uv_run(&w.loop, UV_RUN_NOWAIT);
-	}
-	for (size_t i = 0; i < ARRAY_LEN(fds); i++)
-		assert_int_equal(write(fds[i], hello.data, hello.len),
-		    (ssize_t)hello.len);
-	uv_run(&w.loop, UV_RUN_NOWAIT);
-	uv_run(&w.loop, UV_RUN_NOWAIT);
-	assert_in_range(count_answered(fds, ARRAY_LEN(fds)), 1,
-	    ARRAY_LEN(fds) - 1);
-	RUN_UNTIL(count_answered(fds, ARRAY_LEN(fds)) == ARRAY_LEN(fds));
-	/* A legitimate member can still connect. */
-	w.server.keep = true;
-	dial(w.two);
-	RUN_UNTIL(w.server.n_opened == 1);
-	for (size_t i = 0; i < ARRAY_LEN(fds); i++)
-		close(fds[i]);
-	pki_session_free(session);
-	buf_fini(&hello);
-	buf_fini(&plain);
-}
-
-static void
-handshake_budget_resets_each_window(void **state)
+TEST(handshake_budget_resets_each_window)
 {
 	struct handshake_budget greeting = { 0 };
 
-	UNUSED(state);
 	assert_true(handshake_budget_allows(&greeting, 1000));
 	greeting.spent_ns = 24 * NS_PER_MS;
 	assert_true(handshake_budget_allows(&greeting, 1050));
@@ -357,13 +312,11 @@ handshake_budget_resets_each_window(void **state)
 }
 
 /* Time spent throttled must not count toward the connect timeout. */
-static void
-throttled_handshake_does_not_time_out(void **state)
+TEST(throttled_handshake_does_not_time_out)
 {
 	int64_t until_ns = clock_mono_ns() + NS_PER_S;
 	struct handshake_budget busy = { 0 };
 
-	UNUSED(state);
 	w.budget = &busy;
 	listen_to(UNAUTHENTICATED_MAX, 300);
 	w.server.keep = true;
@@ -398,14 +351,12 @@ handles(void)
 	return n;
 }
 
-static void
-closed_throttled_connection_is_released(void **state)
+TEST(closed_throttled_connection_is_released)
 {
 	int64_t until_ns = clock_mono_ns() + 20 * NS_PER_S;
 	struct handshake_budget busy = { 0 };
 	unsigned before;
 
-	UNUSED(state);
 	w.budget = &busy;
 	listen_to(UNAUTHENTICATED_MAX, 0);
 	before = handles();
@@ -422,21 +373,36 @@ closed_throttled_connection_is_released(void **state)
 	w.listener = NULL;
 }
 
-int
-main(void)
+/* Replaying a ClientHello is free for an attacker but costs the server CPU time. */
+TEST(handshake_flood_does_not_block_loop)
 {
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-	const struct CMUnitTest tests[] = {
-		TEST(frames_round_trip_over_mutual_tls),
-		TEST(recheck_fails_after_ca_change),
-		TEST(failed_handshake_never_opens_stream),
-		TEST(idle_connections_are_evicted_first),
-		TEST(unauthenticated_stream_times_out),
-		TEST(handshake_budget_resets_each_window),
-		TEST(throttled_handshake_does_not_time_out),
-		TEST(closed_throttled_connection_is_released),
-		TEST(handshake_flood_does_not_block_loop),
-	};
+	struct pki_session *session = pki_session_new(w.two, true);
+	struct buf hello = { 0 }, plain = { 0 };
+	int fds[300];
 
-	return cmocka_run_group_tests(tests, NULL, NULL);
+	assert_int_equal(pki_session_read(session, NULL, 0, &plain, &hello,
+			     NULL), OK);
+	listen_to(2 * ARRAY_LEN(fds), 20000);
+	for (size_t i = 0; i < ARRAY_LEN(fds); i++) {
+		fds[i] = dial_raw();
+		/* Since 1.45, libuv accepts one connection per iteration. */
+		uv_run(&w.loop, UV_RUN_NOWAIT);
+	}
+	for (size_t i = 0; i < ARRAY_LEN(fds); i++)
+		assert_int_equal(write(fds[i], hello.data, hello.len),
+		    (ssize_t)hello.len);
+	uv_run(&w.loop, UV_RUN_NOWAIT);
+	uv_run(&w.loop, UV_RUN_NOWAIT);
+	assert_in_range(count_answered(fds, ARRAY_LEN(fds)), 1,
+	    ARRAY_LEN(fds) - 1);
+	RUN_UNTIL(count_answered(fds, ARRAY_LEN(fds)) == ARRAY_LEN(fds));
+	/* A legitimate member can still connect. */
+	w.server.keep = true;
+	dial(w.two);
+	RUN_UNTIL(w.server.n_opened == 1);
+	for (size_t i = 0; i < ARRAY_LEN(fds); i++)
+		close(fds[i]);
+	pki_session_free(session);
+	buf_fini(&hello);
+	buf_fini(&plain);
 }

@@ -1,11 +1,4 @@
 /* Tests the mailbox, worker pool, timers and wakeups. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include <pthread.h>
 #include <stdlib.h>
 #include <unistd.h>
@@ -13,6 +6,7 @@
 #include "base/limit_events.h"
 #include "net/io/wakeup.h"
 #include "net/net.h"
+#include "unit/harness.h"
 
 static uv_loop_t loop;
 static pthread_t loop_thread;
@@ -33,6 +27,8 @@ teardown(void **state)
 	assert_int_equal(uv_loop_close(&loop), 0);
 	return 0;
 }
+
+TEST_FIXTURE(setup, teardown);
 
 enum { N_POSTS = 1000 };
 
@@ -64,12 +60,79 @@ post_all(void *data)
 	return NULL;
 }
 
+static unsigned n_wakeups;
+
 static void
-posts_from_a_thread_arrive_on_the_loop_in_order(void **state)
+wakeup_closed(uv_handle_t *handle)
+{
+	wakeup_fini(handle->data);
+}
+
+static void
+on_wakeup(struct wakeup *wakeup)
+{
+	if (++n_wakeups < 3)
+		wakeup_signal(wakeup);
+	else
+		uv_close((uv_handle_t *)&wakeup->poll, wakeup_closed);
+}
+
+TEST(signal_during_callback_is_not_lost)
+{
+	struct wakeup wakeup;
+
+	wakeup_init(&wakeup, &loop, on_wakeup, NULL);
+	wakeup_signal(&wakeup);
+	wakeup_signal(&wakeup);
+	assert_int_equal(uv_run(&loop, UV_RUN_DEFAULT), 0);
+	assert_int_equal(n_wakeups, 3);
+}
+
+static pthread_mutex_t gate = PTHREAD_MUTEX_INITIALIZER;
+
+static void
+wait_at_gate(void *data)
+{
+	UNUSED(data);
+	pthread_mutex_lock(&gate);
+	pthread_mutex_unlock(&gate);
+}
+
+static void
+do_nothing(void *data)
+{
+	UNUSED(data);
+}
+
+static void
+count_job(void *data)
+{
+	++*(unsigned *)data;
+}
+
+TEST(tenant_gets_one_worker_and_part_of_the_queue)
+{
+	struct net_pool *pool = net_pool_new(&loop, 2, 8);
+	unsigned n_queued = 0, n_slow = 0, n_fast = 0;
+
+	pthread_mutex_lock(&gate);
+	while (net_pool_submit_for(pool, STR("eu"), wait_at_gate, count_job, &n_slow) == OK)
+		n_queued++;
+	assert_int_equal(n_queued, 6);
+	assert_int_equal(net_pool_submit_for(pool, STR("us"), do_nothing, count_job, &n_fast),
+	    OK);
+	while (n_fast == 0)
+		uv_run(&loop, UV_RUN_ONCE);
+	assert_int_equal(n_slow, 0);
+	pthread_mutex_unlock(&gate);
+	net_pool_close(pool);
+	assert_int_equal(n_slow, n_queued);
+}
+
+TEST(posts_from_a_thread_arrive_on_the_loop_in_order)
 {
 	pthread_t thread;
 
-	UNUSED(state);
 	posts.next = 0;
 	posts.mailbox = net_mailbox_new(&loop);
 	assert_int_equal(pthread_create(&thread, NULL, post_all, NULL), 0);
@@ -103,15 +166,13 @@ work_done(void *data)
 	(*work->n_done)++;
 }
 
-static void
-jobs_run_on_threads_and_are_reported_on_the_loop(void **state)
+TEST(jobs_run_on_threads_and_are_reported_on_the_loop)
 {
 	struct work works[8] = { 0 };
 	struct net_pool *pool = net_pool_new(&loop, 2, 8);
 	unsigned n_done = 0;
 	struct work more = { .n_done = &n_done };
 
-	UNUSED(state);
 	for (int i = 0; i < 8; i++) {
 		works[i].n_done = &n_done;
 		assert_int_equal(net_pool_submit(pool, work_run, work_done,
@@ -130,14 +191,12 @@ jobs_run_on_threads_and_are_reported_on_the_loop(void **state)
 		    works[i].ran_elsewhere);
 }
 
-static void
-closing_a_pool_waits_for_its_jobs(void **state)
+TEST(closing_a_pool_waits_for_its_jobs)
 {
 	struct work works[4] = { 0 };
 	struct net_pool *pool = net_pool_new(&loop, 1, 4);
 	unsigned n_done = 0;
 
-	UNUSED(state);
 	for (int i = 0; i < 4; i++) {
 		works[i].n_done = &n_done;
 		assert_int_equal(net_pool_submit(pool, work_run, work_done,
@@ -160,10 +219,8 @@ ticked(void *data)
 		net_timer_free(ticks.timer);
 }
 
-static void
-a_timer_repeats_and_may_be_freed_in_its_own_call(void **state)
+TEST(a_timer_repeats_and_may_be_freed_in_its_own_call)
 {
-	UNUSED(state);
 	ticks.n = 0;
 	ticks.timer = net_timer_new(&loop, ticked, NULL);
 	net_timer_start(ticks.timer, 1, 2);
@@ -171,10 +228,8 @@ a_timer_repeats_and_may_be_freed_in_its_own_call(void **state)
 	assert_int_equal(ticks.n, 3);
 }
 
-static void
-a_stopped_timer_does_not_call(void **state)
+TEST(a_stopped_timer_does_not_call)
 {
-	UNUSED(state);
 	ticks.n = 0;
 	ticks.timer = net_timer_new(&loop, ticked, NULL);
 	net_timer_start(ticks.timer, 1, 0);
@@ -182,94 +237,4 @@ a_stopped_timer_does_not_call(void **state)
 	uv_run(&loop, UV_RUN_DEFAULT);
 	assert_int_equal(ticks.n, 0);
 	net_timer_free(ticks.timer);
-}
-
-static unsigned n_wakeups;
-
-static void
-wakeup_closed(uv_handle_t *handle)
-{
-	wakeup_fini(handle->data);
-}
-
-static void
-on_wakeup(struct wakeup *wakeup)
-{
-	if (++n_wakeups < 3)
-		wakeup_signal(wakeup);
-	else
-		uv_close((uv_handle_t *)&wakeup->poll, wakeup_closed);
-}
-
-static void
-signal_during_callback_is_not_lost(void **state)
-{
-	struct wakeup wakeup;
-
-	UNUSED(state);
-	wakeup_init(&wakeup, &loop, on_wakeup, NULL);
-	wakeup_signal(&wakeup);
-	wakeup_signal(&wakeup);
-	assert_int_equal(uv_run(&loop, UV_RUN_DEFAULT), 0);
-	assert_int_equal(n_wakeups, 3);
-}
-
-static pthread_mutex_t gate = PTHREAD_MUTEX_INITIALIZER;
-
-static void
-wait_at_gate(void *data)
-{
-	UNUSED(data);
-	pthread_mutex_lock(&gate);
-	pthread_mutex_unlock(&gate);
-}
-
-static void
-do_nothing(void *data)
-{
-	UNUSED(data);
-}
-
-static void
-count_job(void *data)
-{
-	++*(unsigned *)data;
-}
-
-static void
-tenant_gets_one_worker_and_part_of_the_queue(void **state)
-{
-	struct net_pool *pool = net_pool_new(&loop, 2, 8);
-	unsigned n_queued = 0, n_slow = 0, n_fast = 0;
-
-	UNUSED(state);
-	pthread_mutex_lock(&gate);
-	while (net_pool_submit_for(pool, STR("eu"), wait_at_gate, count_job, &n_slow) == OK)
-		n_queued++;
-	assert_int_equal(n_queued, 6);
-	assert_int_equal(net_pool_submit_for(pool, STR("us"), do_nothing, count_job, &n_fast),
-	    OK);
-	while (n_fast == 0)
-		uv_run(&loop, UV_RUN_ONCE);
-	assert_int_equal(n_slow, 0);
-	pthread_mutex_unlock(&gate);
-	net_pool_close(pool);
-	assert_int_equal(n_slow, n_queued);
-}
-
-int
-main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-	const struct CMUnitTest tests[] = {
-		TEST(signal_during_callback_is_not_lost),
-		TEST(tenant_gets_one_worker_and_part_of_the_queue),
-		TEST(posts_from_a_thread_arrive_on_the_loop_in_order),
-		TEST(jobs_run_on_threads_and_are_reported_on_the_loop),
-		TEST(closing_a_pool_waits_for_its_jobs),
-		TEST(a_timer_repeats_and_may_be_freed_in_its_own_call),
-		TEST(a_stopped_timer_does_not_call),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,17 +1,11 @@
 /* Test fixture that creates CAs and credentials in a temporary directory. */
 #pragma once
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "net/pki/pki.h"
+#include "unit/harness.h"
 
 #define CERT_YEAR_NS (365 * 86400 * NS_PER_S)
 

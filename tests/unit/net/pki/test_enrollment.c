@@ -6,6 +6,8 @@
 
 #include "net/pki/deny_list.h"
 
+TEST_GROUP_FIXTURE(certs_setup, certs_teardown);
+
 struct enrollment {
 	struct pki *member;
 	struct pki_token token;
@@ -58,8 +60,7 @@ install(struct pki_fixture *certs, struct enrollment *e, const struct pki_token 
 	    buf_str(&e->certificate), str_from_c(authorities), &e->diag);
 }
 
-static void
-token_signature_binds_agent_and_csr(void **state)
+TEST(token_signature_binds_agent_and_csr)
 {
 	struct pki_fixture *certs = *state;
 	struct pki_token token;
@@ -114,8 +115,7 @@ verify_installed(struct pki_fixture *certs, struct enrollment *e, const char *su
 	return result;
 }
 
-static void
-renewal_does_not_escape_revocation(void **state)
+TEST(renewal_does_not_escape_revocation)
 {
 	struct pki_fixture *certs = *state;
 	const char *subjects[3] = { "agent/eu/n1" }, *text;
@@ -150,8 +150,7 @@ renewal_does_not_escape_revocation(void **state)
 	end(certs, &e);
 }
 
-static void
-installed_certificate_is_trusted(void **state)
+TEST(installed_certificate_is_trusted)
 {
 	struct pki_fixture *certs = *state;
 	char first[SHA256_HEX_SIZE], again[SHA256_HEX_SIZE];
@@ -185,8 +184,7 @@ installed_certificate_is_trusted(void **state)
 	end(certs, &e);
 }
 
-static void
-foreign_certificate_is_not_installed(void **state)
+TEST(foreign_certificate_is_not_installed)
 {
 	struct pki_fixture *certs = *state;
 	struct buf theirs = { 0 };
@@ -208,8 +206,7 @@ foreign_certificate_is_not_installed(void **state)
 	end(certs, &e);
 }
 
-static void
-regional_issuer_rejects_other_regions(void **state)
+TEST(regional_issuer_rejects_other_regions)
 {
 	struct pki_fixture *certs = *state;
 	struct enrollment e;
@@ -272,8 +269,7 @@ forge(struct pki_fixture *certs, const char *uri, struct buf *chain)
 	EVP_PKEY_free(key);
 }
 
-static void
-forged_member_or_operator_is_rejected(void **state)
+TEST(forged_member_or_operator_is_rejected)
 {
 	static const struct {
 		const char *uri;
@@ -300,20 +296,4 @@ forged_member_or_operator_is_rejected(void **state)
 		buf_fini(&chain);
 	}
 	end(certs, &e);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(token_signature_binds_agent_and_csr),
-		cmocka_unit_test(renewal_does_not_escape_revocation),
-		cmocka_unit_test(installed_certificate_is_trusted),
-		cmocka_unit_test(foreign_certificate_is_not_installed),
-		cmocka_unit_test(
-		    regional_issuer_rejects_other_regions),
-		cmocka_unit_test(forged_member_or_operator_is_rejected),
-	};
-
-	return cmocka_run_group_tests(tests, certs_setup, certs_teardown);
 }

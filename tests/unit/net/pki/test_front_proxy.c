@@ -1,6 +1,8 @@
 /* Tests front proxy authentication by CA and common name. */
 #include "fixture.h"
 
+TEST_GROUP_FIXTURE(certs_setup, certs_teardown);
+
 static enum err
 check_proxy(struct pki_fixture *certs, const char *name, const char *folder)
 {
@@ -17,8 +19,7 @@ check_proxy(struct pki_fixture *certs, const char *name, const char *folder)
 	return e;
 }
 
-static void
-proxy_needs_matching_ca_and_name(void **state)
+TEST(proxy_needs_matching_ca_and_name)
 {
 	struct pki_fixture *certs = *state;
 	struct pki_proxy *proxy;
@@ -38,14 +39,4 @@ proxy_needs_matching_ca_and_name(void **state)
 	    &diag), OK);
 	assert_int_equal(pki_proxy_open(certs_path(certs, "empty"), "x", &proxy,
 	    &diag), ERR_INVAL);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(proxy_needs_matching_ca_and_name),
-	};
-
-	return cmocka_run_group_tests(tests, certs_setup, certs_teardown);
 }

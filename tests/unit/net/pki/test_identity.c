@@ -1,17 +1,10 @@
 /* Tests parsing and formatting of SPIFFE IDs. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "net/pki/pki.h"
+#include "unit/harness.h"
 
 #define LONG_63 "abcdefghijklmnopqrstuvwxyz0123456789abcdefghijklmnopqrstuvwxyz0"
 
-static void
-each_kind_round_trips(void **state)
+TEST(each_kind_round_trips)
 {
 	static const struct {
 		const char *uri;
@@ -31,7 +24,6 @@ each_kind_round_trips(void **state)
 			.cluster = "shop", .name = "ann" } },
 	};
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		const struct pki_identity *expected = &cases[i].expected;
 		struct pki_identity got = { 0 };
@@ -49,8 +41,7 @@ each_kind_round_trips(void **state)
 	}
 }
 
-static void
-noncanonical_uris_are_rejected(void **state)
+TEST(noncanonical_uris_are_rejected)
 {
 	static const char *const cases[] = {
 		"", "spiffe://", "spiffe:///member/2", "spiffe://shop",
@@ -74,7 +65,6 @@ noncanonical_uris_are_rejected(void **state)
 	};
 	struct pki_identity got = { .member = 7 };
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		struct diag diag = { 0 };
 
@@ -87,15 +77,4 @@ noncanonical_uris_are_rejected(void **state)
 			     STR("spiffe://shop/operator/ann\0x"), &got, NULL),
 	    ERR_INVAL);
 	assert_true(got.member == 7);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(each_kind_round_trips),
-		cmocka_unit_test(noncanonical_uris_are_rejected),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

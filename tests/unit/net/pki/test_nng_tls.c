@@ -7,6 +7,8 @@
 #include <nng/protocol/pipeline0/push.h>
 #include <nng/supplemental/tls/tls.h>
 
+TEST_FIXTURE(certs_setup, certs_teardown);
+
 static const char *const hosts[] = { "localhost" };
 
 static nng_tls_config *
@@ -73,8 +75,7 @@ issue_for_host(struct pki_fixture *certs, const char *authority, const char *nam
 	return certs_open(certs, folder);
 }
 
-static void
-nng_accepts_own_ca_and_rejects_others(void **state)
+TEST(nng_accepts_own_ca_and_rejects_others)
 {
 	struct pki_fixture *certs = *state;
 	struct pki *member = issue_for_host(certs, "ours", "member/1", "one");
@@ -87,16 +88,4 @@ nng_accepts_own_ca_and_rejects_others(void **state)
 	pki_close(member);
 	pki_close(agent);
 	pki_close(untrusted);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup_teardown(
-		    nng_accepts_own_ca_and_rejects_others, certs_setup,
-		    certs_teardown),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

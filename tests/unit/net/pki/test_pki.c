@@ -4,10 +4,11 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+TEST_FIXTURE(certs_setup, certs_teardown);
+
 /* -- Credentials ----------------------------------------------------------- */
 
-static void
-issued_credentials_load_with_identity(void **state)
+TEST(issued_credentials_load_with_identity)
 {
 	struct pki_fixture *certs = *state;
 	int64_t now = clock_wall_ns();
@@ -60,8 +61,7 @@ copy(struct pki_fixture *certs, const char *from, const char *to)
 	buf_fini(&text);
 }
 
-static void
-load_error_names_the_file(void **state)
+TEST(load_error_names_the_file)
 {
 	struct pki_fixture *certs = *state;
 
@@ -92,8 +92,7 @@ load_error_names_the_file(void **state)
 	assert_refused(certs, "other", "other/cert.pem", "CA certificate");
 }
 
-static void
-cert_manager_file_names_are_supported(void **state)
+TEST(cert_manager_file_names_are_supported)
 {
 	struct pki_fixture *certs = *state;
 
@@ -114,8 +113,7 @@ cert_manager_file_names_are_supported(void **state)
 	    ERR_EXISTS);
 }
 
-static void
-issuing_rejects_conflicts_and_bad_names(void **state)
+TEST(issuing_rejects_conflicts_and_bad_names)
 {
 	struct pki_fixture *certs = *state;
 	struct diag diag = { 0 };
@@ -147,8 +145,7 @@ issuing_rejects_conflicts_and_bad_names(void **state)
 	pki_close(certs_open(certs, "two"));
 }
 
-static void
-reload_waits_for_stable_valid_files(void **state)
+TEST(reload_waits_for_stable_valid_files)
 {
 	struct pki_fixture *certs = *state;
 	struct diag diag = { 0 };
@@ -189,8 +186,7 @@ reload_waits_for_stable_valid_files(void **state)
 
 /* -- Signatures ------------------------------------------------------------ */
 
-static void
-chain_yields_identity_and_expiry(void **state)
+TEST(chain_yields_identity_and_expiry)
 {
 	struct pki_fixture *certs = *state;
 	struct pki *one, *two;
@@ -211,8 +207,7 @@ chain_yields_identity_and_expiry(void **state)
 	pki_close(two);
 }
 
-static void
-foreign_or_malformed_chain_is_denied(void **state)
+TEST(foreign_or_malformed_chain_is_denied)
 {
 	struct pki_fixture *certs = *state;
 	struct diag diag = { 0 };
@@ -237,8 +232,7 @@ foreign_or_malformed_chain_is_denied(void **state)
 	pki_close(theirs);
 }
 
-static void
-expired_certificate_is_denied(void **state)
+TEST(expired_certificate_is_denied)
 {
 	struct pki_fixture *certs = *state;
 	struct diag diag = { 0 };
@@ -287,8 +281,7 @@ trust_each_other(struct pki_fixture *certs, const char *a, const char *b)
 }
 
 /* Follows the documented CA rotation. Each step mixes old and new credentials. */
-static void
-ca_rotation_keeps_peers_trusted(void **state)
+TEST(ca_rotation_keeps_peers_trusted)
 {
 	static const struct {
 		const char *from, *append_from, *append_to;
@@ -368,8 +361,7 @@ side_fini(struct side *side)
 	buf_fini(&side->out);
 }
 
-static void
-handshake_authenticates_both_sides(void **state)
+TEST(handshake_authenticates_both_sides)
 {
 	static const size_t chunks[] = { 1, 100, 1 << 20 };
 	struct pki_fixture *certs = *state;
@@ -406,8 +398,7 @@ handshake_authenticates_both_sides(void **state)
 	pki_close(two);
 }
 
-static void
-rejected_peer_receives_alert(void **state)
+TEST(rejected_peer_receives_alert)
 {
 	struct pki_fixture *certs = *state;
 	struct side a, b;
@@ -456,8 +447,7 @@ rejected_peer_receives_alert(void **state)
 	pki_close(expired);
 }
 
-static void
-tampered_record_ends_session(void **state)
+TEST(tampered_record_ends_session)
 {
 	struct pki_fixture *certs = *state;
 	struct side a, b;
@@ -476,28 +466,4 @@ tampered_record_ends_session(void **state)
 	side_fini(&a);
 	side_fini(&b);
 	pki_close(one);
-}
-
-#define CASE(name) \
-	cmocka_unit_test_setup_teardown(name, certs_setup, certs_teardown)
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		CASE(issued_credentials_load_with_identity),
-		CASE(load_error_names_the_file),
-		CASE(cert_manager_file_names_are_supported),
-		CASE(issuing_rejects_conflicts_and_bad_names),
-		CASE(reload_waits_for_stable_valid_files),
-		CASE(chain_yields_identity_and_expiry),
-		CASE(foreign_or_malformed_chain_is_denied),
-		CASE(expired_certificate_is_denied),
-		CASE(ca_rotation_keeps_peers_trusted),
-		CASE(handshake_authenticates_both_sides),
-		CASE(rejected_peer_receives_alert),
-		CASE(tampered_record_ends_session),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

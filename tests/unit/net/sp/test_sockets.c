@@ -12,15 +12,15 @@
 #include "base/resource_limits.h"
 #include "net/sp/task_barrier.h"
 
+TEST_FIXTURE(setup_plain, teardown);
+
 /* -- Well-behaved peers ---------------------------------------------------- */
 
-static void
-largest_request_is_echoed_with_its_sender(void **state)
+TEST(largest_request_is_echoed_with_its_sender)
 {
 	static const char large[SP_MESSAGE_MAX];
 	struct inbox inbox = { 0 };
 
-	UNUSED(state);
 	assert_int_equal(sp_client_request(dial_rpc(w.agent),
 	    str_from(large, sizeof(large)), on_message, &inbox), OK);
 	RUN_UNTIL(inbox.n == 1);
@@ -28,8 +28,7 @@ largest_request_is_echoed_with_its_sender(void **state)
 	assert_string_equal(w.peer, w.agent == NULL ? "" : "n1");
 }
 
-static void
-largest_request_is_echoed_over_tls(void **state)
+TEST_WITH(largest_request_is_echoed_over_tls, setup_tls, teardown)
 {
 	largest_request_is_echoed_with_its_sender(state);
 }
@@ -44,14 +43,12 @@ n_feeds(void)
 	return n;
 }
 
-static void
-subscriber_receives_only_its_region(void **state)
+TEST_WITH(subscriber_receives_only_its_region, setup_tls, teardown)
 {
 	struct pki *us = issue("ours", "agent/us/n2");
 	struct inbox eu_inbox = { 0 }, us_inbox = { 0 }, spy_inbox = { 0 };
 	struct sp_client *spy = subscribe(us, "eu", &spy_inbox);
 
-	UNUSED(state);
 	subscribe(w.agent, "eu", &eu_inbox);
 	subscribe(us, "us", &us_inbox);
 	RUN_UNTIL(n_feeds() == 2);
@@ -62,13 +59,11 @@ subscriber_receives_only_its_region(void **state)
 	deliver("us", &us_inbox);
 }
 
-static void
-pending_requests_follow_a_redial(void **state)
+TEST_WITH(pending_requests_follow_a_redial, setup_tls, teardown)
 {
 	struct sp_client *client = dial_rpc(w.agent);
 	struct inbox inbox = { 0 };
 
-	UNUSED(state);
 	w.hold = true;
 	for (int i = 0; i < SP_REQUESTS_MAX; i++)
 		assert_int_equal(sp_client_request(client, STR("x"), on_message, &inbox),
@@ -82,13 +77,11 @@ pending_requests_follow_a_redial(void **state)
 	RUN_UNTIL(inbox.n == SP_REQUESTS_MAX);
 }
 
-static void
-subscriber_reconnects_to_restarted_server(void **state)
+TEST_WITH(subscriber_reconnects_to_restarted_server, setup_tls, teardown)
 {
 	struct inbox inbox = { 0 };
 	struct sp_client *client = subscribe(w.agent, "eu", &inbox);
 
-	UNUSED(state);
 	deliver("eu", &inbox);
 	sp_server_close(w.server);
 	expect_error(client, "refused");
@@ -98,12 +91,10 @@ subscriber_reconnects_to_restarted_server(void **state)
 }
 
 /* nng 1.5 deadlocks if a dialer is closed just as it connects. */
-static void
-rapid_redials_leave_the_client_working(void **state)
+TEST(rapid_redials_leave_the_client_working)
 {
 	struct sp_client *client = dial_rpc(w.agent);
 
-	UNUSED(state);
 	for (int i = 0; i < 200; i++) {
 		sp_client_dial(client, w.address);
 		usleep((useconds_t)i * 5);
@@ -113,10 +104,8 @@ rapid_redials_leave_the_client_working(void **state)
 }
 
 /* nng routes a request only if its Host header equals the listener's address. */
-static void
-server_is_reachable_by_another_name(void **state)
+TEST(server_is_reachable_by_another_name)
 {
-	UNUSED(state);
 	snprintf(w.address, sizeof(w.address), "127.1:%u", sp_server_port(w.server));
 	round_trip(dial_rpc(w.agent));
 }
@@ -130,18 +119,7 @@ nng_version(void)
 	return loaded_version;
 }
 
-static void
-other_minor_version_of_nng_is_refused(void **state)
-{
-	UNUSED(state);
-	snprintf(loaded_version, sizeof(loaded_version), "1.%d.99", NNG_MINOR_VERSION);
-	assert_int_equal(sp_check_library(NULL), OK);
-	snprintf(loaded_version, sizeof(loaded_version), "1.%d0.0", NNG_MINOR_VERSION);
-	assert_int_equal(sp_check_library(NULL), ERR_UNSUPPORTED);
-}
-
-static void
-addresses_are_validated(void **state)
+TEST(addresses_are_validated)
 {
 	static const char *const valid[][2] = { { "ctl1.example", "ctl1.example:7410" },
 		{ "localhost:1", "127.0.0.1:1" }, { "[::1]", "[::1]:7410" },
@@ -152,7 +130,6 @@ addresses_are_validated(void **state)
 	char out[SP_ADDRESS_MAX];
 	bool local;
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(valid); i++) {
 		assert_int_equal(sp_address_parse(str_from_c(valid[i][0]), out, &local,
 		    NULL), OK);
@@ -167,12 +144,18 @@ addresses_are_validated(void **state)
 	assert_int_equal(try_listen("/run/x", NULL, &other), ERR_INVAL);
 }
 
+TEST_WITH(other_minor_version_of_nng_is_refused, NULL, NULL)
+{
+	snprintf(loaded_version, sizeof(loaded_version), "1.%d.99", NNG_MINOR_VERSION);
+	assert_int_equal(sp_check_library(NULL), OK);
+	snprintf(loaded_version, sizeof(loaded_version), "1.%d0.0", NNG_MINOR_VERSION);
+	assert_int_equal(sp_check_library(NULL), ERR_UNSUPPORTED);
+}
+
 /* -- Certificates ---------------------------------------------------------- */
 
-static void
-only_agents_of_the_cluster_are_admitted(void **state)
+TEST_WITH(only_agents_of_the_cluster_are_admitted, setup_tls, teardown)
 {
-	UNUSED(state);
 	expect_error(dial_rpc(issue("ours", "operator/ann")), "not an agent's");
 	expect_error(dial_rpc(w.member), "not an agent's");
 	expect_error(dial_rpc(issue("theirs", "agent/eu/n1")), "verification failed");
@@ -180,32 +163,26 @@ only_agents_of_the_cluster_are_admitted(void **state)
 	assert_int_equal(w.n_requests, 0);
 }
 
-static void
-client_accepts_only_a_member(void **state)
+TEST_WITH(client_accepts_only_a_member, setup_tls, teardown)
 {
-	UNUSED(state);
 	restart_server(issue("ours", "agent/eu/impostor"));
 	expect_error(dial_rpc(w.agent), "not a controller's");
 	restart_server(NULL);
 	expect_error(dial_rpc(w.agent), "handshake failed");
 }
 
-static void
-connections_per_agent_are_limited(void **state)
+TEST_WITH(connections_per_agent_are_limited, setup_tls, teardown)
 {
-	UNUSED(state);
 	for (int i = 0; i < LIMIT_CONNECTIONS_PER_AGENT; i++)
 		round_trip(dial_rpc(w.agent));
 	expect_error(dial_rpc(w.agent), "its own certificate");
 	round_trip(dial_rpc(issue("ours", "agent/eu/n2")));
 }
 
-static void
-expired_certificate_ends_the_connection(void **state)
+TEST_WITH(expired_certificate_ends_the_connection, setup_tls, teardown)
 {
 	struct inbox inbox = { 0 };
 
-	UNUSED(state);
 	certs_issue(w.certs, "ours", "agent/eu/n2", 3600 * NS_PER_S, "short");
 	w.credentials[w.n_credentials++] = certs_open(w.certs, "short");
 	subscribe(w.credentials[w.n_credentials - 1], "eu", &inbox);
@@ -214,12 +191,10 @@ expired_certificate_ends_the_connection(void **state)
 	RUN_UNTIL(strstr(w.rejection, "expired") != NULL);
 }
 
-static void
-reload_replaces_the_trusted_ca(void **state)
+TEST_WITH(reload_replaces_the_trusted_ca, setup_tls, teardown)
 {
 	struct sp_client *old = dial_rpc(w.agent);
 
-	UNUSED(state);
 	round_trip(old);
 	sp_server_reload(w.server, issue("ours", "member/1"));
 	round_trip(old);
@@ -228,12 +203,10 @@ reload_replaces_the_trusted_ca(void **state)
 	round_trip(dial_rpc(issue("theirs", "agent/eu/n1")));
 }
 
-static void
-requests_per_agent_are_limited_across_connections(void **state)
+TEST_WITH(requests_per_agent_are_limited_across_connections, setup_tls, teardown)
 {
 	struct inbox inbox = { 0 };
 
-	UNUSED(state);
 	w.hold = true;
 	for (int i = 0; i <= LIMIT_AGENT_REQUESTS / SP_REQUESTS_MAX; i++) {
 		struct sp_client *client = dial_rpc(w.agent);
@@ -325,12 +298,10 @@ raw_handshake(in_addr_t source)
 }
 
 /* A peer must not save up its turn, and spend it when the share is used up. */
-static void
-handshakes_wait_for_their_cpu_share(void **state)
+TEST_WITH(handshakes_wait_for_their_cpu_share, setup_tls, teardown)
 {
 	int started = raw_connect(INADDR_LOOPBACK);
 
-	UNUSED(state);
 	raw_send(started, STR("\x16"));
 	round_trip(dial_rpc(w.agent));
 	thread_step_ns = 100 * NS_PER_S;
@@ -345,15 +316,13 @@ handshakes_wait_for_their_cpu_share(void **state)
 	round_trip(dial_rpc(w.agent));
 }
 
-static void
-addresses_take_turns_in_the_handshake_queue(void **state)
+TEST_WITH(addresses_take_turns_in_the_handshake_queue, setup_tls, teardown)
 {
 	in_addr_t flood_source = INADDR_LOOPBACK + 1;
 	char host[] = "127.0.0.2";
 	int flooder, other;
 	char byte;
 
-	UNUSED(state);
 	/* The hash is seeded, so find an address in another bucket. */
 	for (; (uint8_t)hash_bytes(host, 9) == (uint8_t)hash_bytes("127.0.0.1", 9); host[8]++)
 		flood_source++;
@@ -370,12 +339,10 @@ addresses_take_turns_in_the_handshake_queue(void **state)
 	close(flooder);
 }
 
-static void
-silent_peers_time_out(void **state)
+TEST(silent_peers_time_out)
 {
 	int fd = raw_connect(INADDR_LOOPBACK), feed;
 
-	UNUSED(state);
 	expect_timeout(LIMIT_FIRST_REQUEST_MS, "during the handshake");
 	expect_closed(fd);
 	feed = raw_upgrade("/feed/eu", "101");
@@ -390,14 +357,12 @@ silent_peers_time_out(void **state)
 	expect_closed(feed);
 }
 
-static void
-stalled_subscriber_times_out_and_blocks_nobody(void **state)
+TEST(stalled_subscriber_times_out_and_blocks_nobody)
 {
 	static const char large[SP_MESSAGE_MAX];
 	struct inbox inbox = { 0 };
 	int fd = raw_upgrade("/feed/eu", "101");
 
-	UNUSED(state);
 	subscribe(NULL, "eu", &inbox);
 	deliver("eu", &inbox);
 	for (size_t len = sizeof(large); len > sizeof(large) - 16; len--) {
@@ -408,12 +373,10 @@ stalled_subscriber_times_out_and_blocks_nobody(void **state)
 	close(fd);
 }
 
-static void
-requests_above_the_limit_wait(void **state)
+TEST(requests_above_the_limit_wait)
 {
 	int fd = raw_upgrade("/rpc", "101");
 
-	UNUSED(state);
 	w.hold = true;
 	for (int i = 0; i < 3 * LIMIT_CONNECTION_REQUESTS; i++)
 		raw_send(fd, request_frame);
@@ -427,12 +390,10 @@ requests_above_the_limit_wait(void **state)
 	close(fd);
 }
 
-static void
-unread_responses_stop_only_their_connection(void **state)
+TEST(unread_responses_stop_only_their_connection)
 {
 	int fd = raw_upgrade("/rpc", "101");
 
-	UNUSED(state);
 	w.response_len = SP_MESSAGE_MAX;
 	for (int i = 0; i < 100; i++)
 		raw_send(fd, request_frame);
@@ -443,15 +404,13 @@ unread_responses_stop_only_their_connection(void **state)
 	close(fd);
 }
 
-static void
-memory_limit_closes_the_largest_incomplete_message(void **state)
+TEST(memory_limit_closes_the_largest_incomplete_message)
 {
 	static const char payload[SP_MESSAGE_MAX - 100];
 	int fds[LIMIT_PARTIAL_BYTES / SP_MESSAGE_MAX];
 	struct sp_client *client = dial_rpc(NULL);
 	struct inbox inbox = { 0 };
 
-	UNUSED(state);
 	frozen_ns = __real_clock_mono_ns();
 	for (size_t i = 0; i < ARRAY_LEN(fds); i++) {
 		fds[i] = raw_upgrade("/report", "101");
@@ -486,15 +445,13 @@ raw_listen(void)
 }
 
 /* nng itself would give up after two seconds. */
-static void
-client_waits_for_a_slow_server(void **state)
+TEST(client_waits_for_a_slow_server)
 {
 	int64_t until_ns = __real_clock_mono_ns() + 2500 * NS_PER_MS;
 	int listener = raw_listen(), fd;
 	struct inbox inbox = { 0 };
 	struct sp_client *client = subscribe(NULL, "eu", &inbox);
 
-	UNUSED(state);
 	RUN_UNTIL((fd = accept(listener, NULL, NULL)) >= 0);
 	RUN_UNTIL(__real_clock_mono_ns() > until_ns && sp_client_status(client)->reachable);
 	assert_false(sp_client_status(client)->connected);
@@ -508,13 +465,11 @@ client_waits_for_a_slow_server(void **state)
 }
 
 /* nng overlooks a failure that comes while it reads ahead of the protocol. */
-static void
-client_redials_after_a_failure_behind_messages(void **state)
+TEST(client_redials_after_a_failure_behind_messages)
 {
 	int listener = raw_listen(), fd;
 	struct inbox inbox = { 0 };
 
-	UNUSED(state);
 	subscribe(NULL, "eu", &inbox);
 	for (int i = 0; i < 12; i++) {
 		RUN_UNTIL((fd = accept(listener, NULL, NULL)) >= 0);
@@ -534,13 +489,11 @@ heap_bytes(void)
 }
 
 /* nng leaks a message whose write fails. */
-static void
-aborted_responses_are_freed(void **state)
+TEST(aborted_responses_are_freed)
 {
 	static const char large[SP_MESSAGE_MAX];
 	size_t before = heap_bytes();
 
-	UNUSED(state);
 	w.hold = true;
 	for (unsigned i = 1; i <= 20; i++) {
 		int fd = raw_upgrade("/rpc", "101");
@@ -556,15 +509,13 @@ aborted_responses_are_freed(void **state)
 }
 
 /* Each request fails on a connection that is never upgraded, and succeeds on the next. */
-static void
-aborted_requests_are_freed(void **state)
+TEST(aborted_requests_are_freed)
 {
 	static const char large[SP_MESSAGE_MAX];
 	struct sp_client *client = dial_rpc(NULL);
 	struct inbox inbox = { 0 };
 	size_t before = heap_bytes();
 
-	UNUSED(state);
 	w.response_len = 1;
 	for (unsigned i = 1; i <= 10; i++) {
 		int listener = raw_listen(), fd;
@@ -587,15 +538,13 @@ aborted_requests_are_freed(void **state)
 /* nng frees a canceled frame while its write is still queued for the engine. This test
  * writes in place of nng's HTTP layer, to a client that must wait for its upgrade, and
  * reuses the buffer while the write is queued. */
-static void
-queued_write_does_not_read_its_buffer(void **state)
+TEST(queued_write_does_not_read_its_buffer)
 {
 	char frame[] = "\x82\x00", request[1024] = "", sent[2];
 	int listener = raw_listen(), fd;
 	size_t len = 0;
 	nng_aio *aio;
 
-	UNUSED(state);
 	frozen_ns = __real_clock_mono_ns();
 	pipe_stream = NULL;
 	dial_rpc(NULL);
@@ -622,12 +571,10 @@ queued_write_does_not_read_its_buffer(void **state)
 	close(listener);
 }
 
-static void
-costly_connection_is_paused(void **state)
+TEST(costly_connection_is_paused)
 {
 	int fd = raw_upgrade("/report", "101");
 
-	UNUSED(state);
 	thread_step_ns = 3600 * NS_PER_S;
 	raw_send(fd, request_frame);
 	RUN_UNTIL(w.n_requests == 1);
@@ -639,10 +586,8 @@ costly_connection_is_paused(void **state)
 	close(fd);
 }
 
-static void
-feeds_of_unknown_regions_are_limited(void **state)
+TEST(feeds_of_unknown_regions_are_limited)
 {
-	UNUSED(state);
 	for (int i = 0; i < LIMIT_FEEDS; i++)
 		assert_int_equal(sp_server_open_feed(w.server,
 		    str_from_c(arena_printf(w.certs->arena, "r%d", i)), NULL), OK);
@@ -683,8 +628,7 @@ listen_without_backlog(struct sockaddr_in *at, char address[SP_ADDRESS_MAX])
 }
 
 /* Closing a dialer during nng's own redial is a use after free. */
-static void
-nng_does_not_redial_while_the_dial_thread_is_stalled(void **state)
+TEST(nng_does_not_redial_while_the_dial_thread_is_stalled)
 {
 	struct sp_client *client = sp_requester_new(&w.loop, NULL, SP_RPC);
 	char address[SP_ADDRESS_MAX], request[1024];
@@ -692,7 +636,6 @@ nng_does_not_redial_while_the_dial_thread_is_stalled(void **state)
 	struct pollfd listener = { listen_without_backlog(&at, address), POLLIN };
 	int fd, redials;
 
-	UNUSED(state);
 	stall_dial_thread = true;
 	sp_client_dial(client, address);
 	fd = accept(listener.fd, NULL, NULL);
@@ -718,14 +661,12 @@ finish_slowly(void *finished)
 	atomic_store((atomic_bool *)finished, true);
 }
 
-static void
-barrier_waits_for_a_running_callback(void **state)
+TEST(barrier_waits_for_a_running_callback)
 {
 	atomic_bool finished = false;
 	int64_t start_ns = __real_clock_mono_ns();
 	nng_aio *aio;
 
-	UNUSED(state);
 	assert_int_equal(nng_aio_alloc(&aio, finish_slowly, &finished), 0);
 	assert_true(nng_aio_begin(aio));
 	nng_aio_finish(aio, 0);
@@ -736,8 +677,7 @@ barrier_waits_for_a_running_callback(void **state)
 
 /* A full backlog keeps the dials pending. Closing a dialer just as it connects can
  * still crash nng or deadlock its reaper (see client.c). */
-static void
-closing_during_a_dial_or_accept_does_not_crash(void **state)
+TEST(closing_during_a_dial_or_accept_does_not_crash)
 {
 	struct sp_client *clients[RACE_ROUNDS];
 	char address[SP_ADDRESS_MAX];
@@ -745,7 +685,6 @@ closing_during_a_dial_or_accept_does_not_crash(void **state)
 	int listener = listen_without_backlog(&at, address);
 	int first = socket(AF_INET, SOCK_STREAM, 0);
 
-	UNUSED(state);
 	assert_int_equal(connect(first, (struct sockaddr *)&at, sizeof(at)), 0);
 	for (unsigned i = 0; i < RACE_ROUNDS; i++) {
 		clients[i] = sp_requester_new(&w.loop, NULL, SP_RPC);
@@ -762,49 +701,9 @@ closing_during_a_dial_or_accept_does_not_crash(void **state)
 }
 #endif
 
-#define PLAIN(test) cmocka_unit_test_setup_teardown(test, setup_plain, teardown)
-#define TLS(test) cmocka_unit_test_setup_teardown(test, setup_tls, teardown)
-
 int
 main(void)
 {
-	const struct CMUnitTest tests[] = {
-		PLAIN(largest_request_is_echoed_with_its_sender),
-		TLS(largest_request_is_echoed_over_tls),
-		TLS(subscriber_receives_only_its_region),
-		TLS(pending_requests_follow_a_redial),
-		TLS(subscriber_reconnects_to_restarted_server),
-		PLAIN(rapid_redials_leave_the_client_working),
-		PLAIN(server_is_reachable_by_another_name),
-		PLAIN(addresses_are_validated),
-		cmocka_unit_test(other_minor_version_of_nng_is_refused),
-		TLS(only_agents_of_the_cluster_are_admitted),
-		TLS(client_accepts_only_a_member),
-		TLS(connections_per_agent_are_limited),
-		TLS(expired_certificate_ends_the_connection),
-		TLS(reload_replaces_the_trusted_ca),
-		TLS(requests_per_agent_are_limited_across_connections),
-		TLS(handshakes_wait_for_their_cpu_share),
-		TLS(addresses_take_turns_in_the_handshake_queue),
-		PLAIN(silent_peers_time_out),
-		PLAIN(stalled_subscriber_times_out_and_blocks_nobody),
-		PLAIN(requests_above_the_limit_wait),
-		PLAIN(unread_responses_stop_only_their_connection),
-		PLAIN(memory_limit_closes_the_largest_incomplete_message),
-		PLAIN(client_waits_for_a_slow_server),
-		PLAIN(client_redials_after_a_failure_behind_messages),
-		PLAIN(aborted_responses_are_freed),
-		PLAIN(aborted_requests_are_freed),
-		PLAIN(queued_write_does_not_read_its_buffer),
-		PLAIN(costly_connection_is_paused),
-		PLAIN(feeds_of_unknown_regions_are_limited),
-		PLAIN(nng_does_not_redial_while_the_dial_thread_is_stalled),
-#if NNG_MINOR_VERSION >= 8
-		PLAIN(barrier_waits_for_a_running_callback),
-		PLAIN(closing_during_a_dial_or_accept_does_not_crash),
-#endif
-	};
-
 	signal(SIGPIPE, SIG_IGN);
-	return cmocka_run_group_tests(tests, NULL, NULL);
+	return harness_run();
 }

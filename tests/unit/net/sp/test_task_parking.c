@@ -1,16 +1,11 @@
 /* Tests that nng runs its callbacks on one thread, and that this cannot deadlock. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 #include <nng/nng.h>
 #include <nng/supplemental/util/platform.h>
 #include <stdatomic.h>
 
 #include "base/base.h"
 #include "net/sp/task_parking.h"
+#include "unit/harness.h"
 
 enum { TIMEOUT_MS = 60000, PARKED_MS = 100 };
 
@@ -35,12 +30,10 @@ wait_for_second(void *data)
 }
 
 /* The parked threads return now and then, so it can take several attempts to see a wait. */
-static void
-callback_that_needs_another_thread_is_only_delayed(void **state)
+TEST(callback_that_needs_another_thread_is_only_delayed)
 {
 	int64_t deadline_ns = clock_mono_ns() + TIMEOUT_MS * NS_PER_MS;
 
-	UNUSED(state);
 	assert_int_equal(nng_aio_alloc(&first, wait_for_second, NULL), 0);
 	assert_int_equal(nng_aio_alloc(&second, run_second, NULL), 0);
 	task_parking_start();
@@ -52,14 +45,4 @@ callback_that_needs_another_thread_is_only_delayed(void **state)
 		assert_true(waited_ms < TIMEOUT_MS);
 		nng_aio_wait(second);
 	} while (NNG_MINOR_VERSION == 5 && waited_ms < PARKED_MS);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(callback_that_needs_another_thread_is_only_delayed),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,13 +1,7 @@
 /* Tests the WebSocket upgrade parser and the frame scanner. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "base/resource_limits.h"
 #include "net/sp/websocket.h"
+#include "unit/harness.h"
 
 #define ADDRESS "127.0.0.1:7410"
 #define VERSION_LINE "Sec-WebSocket-Version: 13\r\n"
@@ -22,8 +16,7 @@ parse(const char *request, struct ws_upgrade *ret)
 	return ws_upgrade_parse(str_from_c(request), ADDRESS, ret, NULL);
 }
 
-static void
-invalid_requests_are_classified(void **state)
+TEST(invalid_requests_are_classified)
 {
 	static const struct {
 		const char *request;
@@ -50,7 +43,6 @@ invalid_requests_are_classified(void **state)
 	struct ws_upgrade upgrade;
 	char endless[LIMIT_UPGRADE_BYTES + 1] = "GET ";
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++)
 		if (parse(cases[i].request, &upgrade) != cases[i].expected)
 			fail_msg("%s", cases[i].request);
@@ -58,13 +50,11 @@ invalid_requests_are_classified(void **state)
 	assert_int_equal(parse(endless, &upgrade), ERR_INVAL);
 }
 
-static void
-canonical_request_drops_other_headers(void **state)
+TEST(canonical_request_drops_other_headers)
 {
 	struct ws_upgrade upgrade;
 	struct buf out = { 0 };
 
-	UNUSED(state);
 	assert_int_equal(parse(GET("/feed/eu-1", "Host: ctl1\r\nContent-Length: 9\r\n"
 	    PUB), &upgrade), OK);
 	assert_int_equal(upgrade.route, SP_FEED);
@@ -75,12 +65,10 @@ canonical_request_drops_other_headers(void **state)
 	buf_fini(&out);
 }
 
-static void
-foreign_origin_is_detected(void **state)
+TEST(foreign_origin_is_detected)
 {
 	struct ws_upgrade upgrade;
 
-	UNUSED(state);
 	assert_int_equal(parse(GET("/report", REP), &upgrade), OK);
 	assert_true(upgrade.route == SP_REPORT && !upgrade.cross_origin);
 	assert_int_equal(parse(GET("/rpc", REP "Origin: http://" ADDRESS "\r\n"),
@@ -108,13 +96,11 @@ scan(struct ws_scanner *scanner, struct str bytes, int64_t now_ns, unsigned *n_m
 	return OK;
 }
 
-static void
-message_ends_with_its_final_fragment(void **state)
+TEST(message_ends_with_its_final_fragment)
 {
 	struct ws_scanner scanner = { 0 };
 	unsigned n = 0;
 
-	UNUSED(state);
 	assert_int_equal(scan(&scanner, STR("\x02\x82maskhi" "\x89\x00"), 0, &n), OK);
 	assert_true(n == 0 && scanner.partial != 0);
 	assert_int_equal(scan(&scanner, STR("\x80\x7e\x00\x03xyz"), 0, &n), OK);
@@ -123,12 +109,10 @@ message_ends_with_its_final_fragment(void **state)
 	assert_true(n == 2 && scanner.partial == 0);
 }
 
-static void
-oversized_frames_are_rejected_at_their_header(void **state)
+TEST(oversized_frames_are_rejected_at_their_header)
 {
 	unsigned n = 0;
 
-	UNUSED(state);
 	assert_int_equal(scan(&(struct ws_scanner){ 0 },
 	    STR("\x82\x7f\xff\xff\xff\xff\xff\xff\xff\xff"), 0, &n), ERR_LIMIT);
 	assert_int_equal(scan(&(struct ws_scanner){ .message_declared = SP_MESSAGE_MAX },
@@ -137,55 +121,32 @@ oversized_frames_are_rejected_at_their_header(void **state)
 	    ERR_INVAL);
 }
 
-static void
-empty_fragments_are_limited(void **state)
+TEST(empty_fragments_are_limited)
 {
 	struct ws_scanner scanner = { 0 };
 	unsigned n = 0;
 
-	UNUSED(state);
 	for (int i = 0; i < LIMIT_MESSAGE_FRAGMENTS; i++)
 		assert_int_equal(scan(&scanner, STR("\x00\x00"), 0, &n), OK);
 	assert_int_equal(scan(&scanner, STR("\x00\x00"), 0, &n), ERR_LIMIT);
 }
 
-static void
-pings_are_limited_per_second(void **state)
+TEST(pings_are_limited_per_second)
 {
 	struct ws_scanner scanner = { 0 };
 	unsigned n = 0;
 
-	UNUSED(state);
 	for (int i = 0; i < 2 * LIMIT_CONTROL_FRAMES; i++)
 		assert_int_equal(scan(&scanner, STR("\x89\x00"),
 		    i / LIMIT_CONTROL_FRAMES * NS_PER_S, &n), OK);
 	assert_int_equal(scan(&scanner, STR("\x89\x00"), NS_PER_S, &n), ERR_LIMIT);
 }
 
-static void
-close_frame_never_reaches_nng(void **state)
+TEST(close_frame_never_reaches_nng)
 {
 	struct ws_scanner server = { 0 }, client = { 0 };
 	unsigned n = 0;
 
-	UNUSED(state);
 	assert_int_equal(scan(&server, STR("\x88\x82mask"), 0, &n), ERR_CLOSED);
 	assert_int_equal(scan(&client, STR("\x88\x00"), 0, &n), ERR_CLOSED);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(invalid_requests_are_classified),
-		cmocka_unit_test(canonical_request_drops_other_headers),
-		cmocka_unit_test(foreign_origin_is_detected),
-		cmocka_unit_test(message_ends_with_its_final_fragment),
-		cmocka_unit_test(oversized_frames_are_rejected_at_their_header),
-		cmocka_unit_test(empty_fragments_are_limited),
-		cmocka_unit_test(pings_are_limited_per_second),
-		cmocka_unit_test(close_frame_never_reaches_nng),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

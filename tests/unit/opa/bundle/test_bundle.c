@@ -1,10 +1,4 @@
 /* Tests of reading and packing bundles, including malformed and malicious ones. */
-#include <stdarg.h>
-#include <stddef.h>
-#include <setjmp.h>
-#include <stdint.h>
-#include <cmocka.h>
-
 #include <archive.h>
 #include <archive_entry.h>
 #include <stdio.h>
@@ -13,6 +7,7 @@
 
 #include "opa/bundle/bundle.h"
 #include "opa/bundle/files.h"
+#include "unit/harness.h"
 
 struct fixture {
 	struct arena *arena;
@@ -45,6 +40,8 @@ teardown(void **state)
 	mem_free(f);
 	return 0;
 }
+
+TEST_FIXTURE(setup, teardown);
 
 static void
 put(struct fixture *f, const char *path, const char *text)
@@ -148,8 +145,7 @@ expect_the_bundle(const struct bundle *b)
 	expect_data(b, "{\"eu\":{\"west\":{\"max\":5}},\"top\":1.0}");
 }
 
-static void
-a_directory_is_a_bundle(void **state)
+TEST(a_directory_is_a_bundle)
 {
 	struct fixture *f = *state;
 
@@ -158,8 +154,7 @@ a_directory_is_a_bundle(void **state)
 	expect_the_bundle(&f->bundle);
 }
 
-static void
-packing_gives_the_same_bytes_and_the_same_bundle(void **state)
+TEST(packing_gives_the_same_bytes_and_the_same_bundle)
 {
 	struct fixture *f = *state;
 	const struct bundle_options options = { .unverified = true };
@@ -185,8 +180,7 @@ packing_gives_the_same_bytes_and_the_same_bundle(void **state)
 	buf_fini(&out[1]);
 }
 
-static void
-the_folder_with_the_manifest_is_the_root(void **state)
+TEST(the_folder_with_the_manifest_is_the_root)
 {
 	const struct bundle_options options = { 0 };
 	struct fixture *f = *state;
@@ -218,8 +212,7 @@ the_folder_with_the_manifest_is_the_root(void **state)
 	assert_non_null(strstr(f->diag.text, "/a/b/.manifest\" and \""));
 }
 
-static void
-the_manifest_of_an_archive_is_at_its_top(void **state)
+TEST(the_manifest_of_an_archive_is_at_its_top)
 {
 	static const char *const names[] = { "b/.manifest", "b/patch.json" };
 	struct fixture *f = *state;
@@ -236,8 +229,7 @@ the_manifest_of_an_archive_is_at_its_top(void **state)
 }
 
 /* Go's gzip reader would parse trailing padding as another stream and fail. */
-static void
-archive_has_no_trailing_padding(void **state)
+TEST(archive_has_no_trailing_padding)
 {
 	const struct bundle_options options = { .unverified = true };
 	struct fixture *f = *state;
@@ -254,8 +246,7 @@ archive_has_no_trailing_padding(void **state)
 }
 
 /* A reader that stops after the first archive would miss the second. */
-static void
-concatenated_archives_are_read(void **state)
+TEST(concatenated_archives_are_read)
 {
 	const struct bundle_options options = { .unverified = true };
 	struct fixture *f = *state;
@@ -270,8 +261,7 @@ concatenated_archives_are_read(void **state)
 	buf_fini(&out);
 }
 
-static void
-paths_of_other_tools_are_understood(void **state)
+TEST(paths_of_other_tools_are_understood)
 {
 	struct fixture *f = *state;
 
@@ -284,8 +274,7 @@ paths_of_other_tools_are_understood(void **state)
 	assert_string_equal(f->bundle.sources[1].file, "b.rego");
 }
 
-static void
-paths_that_leave_the_bundle_are_refused(void **state)
+TEST(paths_that_leave_the_bundle_are_refused)
 {
 	static const char *const paths[] = {
 		"../x.rego", "a/../../x.rego", "a/..", "//etc/x.rego",
@@ -310,8 +299,7 @@ link_to(struct fixture *f, const char *target, const char *name)
 	    f->dir, name)), 0);
 }
 
-static void
-links_and_devices_are_refused(void **state)
+TEST(links_and_devices_are_refused)
 {
 	struct fixture *f = *state;
 
@@ -333,8 +321,7 @@ links_and_devices_are_refused(void **state)
 	assert_string_equal(f->diag.file, "y.rego");
 }
 
-static void
-file_links_are_followed_only_on_request(void **state)
+TEST(file_links_are_followed_only_on_request)
 {
 	const struct bundle_options options = { .unverified = true, .links = true };
 	struct fixture *f = *state;
@@ -353,8 +340,7 @@ file_links_are_followed_only_on_request(void **state)
 	assert_string_equal(f->diag.file, "more");
 }
 
-static void
-a_link_to_a_folder_is_refused(void **state)
+TEST(a_link_to_a_folder_is_refused)
 {
 	struct fixture *f = *state;
 
@@ -364,8 +350,7 @@ a_link_to_a_folder_is_refused(void **state)
 	assert_string_equal(f->diag.file, "more");
 }
 
-static void
-duplicate_path_is_refused(void **state)
+TEST(duplicate_path_is_refused)
 {
 	struct fixture *f = *state;
 
@@ -375,8 +360,7 @@ duplicate_path_is_refused(void **state)
 	assert_string_equal(f->diag.text, "duplicate path in the bundle");
 }
 
-static void
-a_hundred_thousand_files_are_too_many(void **state)
+TEST(a_hundred_thousand_files_are_too_many)
 {
 	struct fixture *f = *state;
 	char name[32];
@@ -394,8 +378,7 @@ a_hundred_thousand_files_are_too_many(void **state)
 	assert_int_equal(read_tar(f), ERR_LIMIT);
 }
 
-static void
-decompression_bomb_hits_the_limit(void **state)
+TEST(decompression_bomb_hits_the_limit)
 {
 	struct fixture *f = *state;
 	struct bundle_files files = { .arena = f->arena };
@@ -423,8 +406,7 @@ decompression_bomb_hits_the_limit(void **state)
 	buf_fini(&out);
 }
 
-static void
-invalid_archive_is_refused(void **state)
+TEST(invalid_archive_is_refused)
 {
 	struct fixture *f = *state;
 
@@ -462,16 +444,14 @@ read_packed(struct fixture *f, unsigned times)
 	    &f->diag);
 }
 
-static void
-nested_gzip_is_refused(void **state)
+TEST(nested_gzip_is_refused)
 {
 	assert_int_equal(read_packed(*state, 0), OK);
 	assert_int_equal(read_packed(*state, 1), OK);
 	assert_int_equal(read_packed(*state, 2), ERR_SYNTAX);
 }
 
-static void
-data_errors_name_file_and_position(void **state)
+TEST(data_errors_name_file_and_position)
 {
 	struct fixture *f = *state;
 
@@ -487,8 +467,7 @@ data_errors_name_file_and_position(void **state)
 	assert_int_equal(read_dir(f), ERR_REFUSED);
 }
 
-static void
-conflicting_data_is_refused(void **state)
+TEST(conflicting_data_is_refused)
 {
 	struct fixture *f = *state;
 
@@ -501,8 +480,7 @@ conflicting_data_is_refused(void **state)
 	assert_string_equal(f->diag.text, "data/a/x has conflicting values");
 }
 
-static void
-data_outside_the_roots_is_refused(void **state)
+TEST(data_outside_the_roots_is_refused)
 {
 	struct fixture *f = *state;
 
@@ -518,8 +496,7 @@ data_outside_the_roots_is_refused(void **state)
 	    "roots");
 }
 
-static void
-the_manifest_is_checked(void **state)
+TEST(the_manifest_is_checked)
 {
 	static const struct {
 		const char *text;
@@ -555,8 +532,7 @@ the_manifest_is_checked(void **state)
 	}
 }
 
-static void
-entry_points_and_versions_come_from_the_manifest(void **state)
+TEST(entry_points_and_versions_come_from_the_manifest)
 {
 	struct fixture *f = *state;
 
@@ -577,8 +553,7 @@ entry_points_and_versions_come_from_the_manifest(void **state)
 
 /* As in OPA, the first matching pattern in sorted order wins, and `*` also
  * matches slashes. */
-static void
-patterns_select_rego_versions(void **state)
+TEST(patterns_select_rego_versions)
 {
 	static const struct {
 		const char *manifest;
@@ -617,37 +592,4 @@ patterns_select_rego_versions(void **state)
 	put(f, ".manifest", "{\"file_rego_versions\": {\"/a/[\": 1}}");
 	assert_int_equal(read_dir(f), ERR_REFUSED);
 	assert_string_equal(f->diag.file, ".manifest");
-}
-
-#define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(a_directory_is_a_bundle),
-		TEST(packing_gives_the_same_bytes_and_the_same_bundle),
-		TEST(the_folder_with_the_manifest_is_the_root),
-		TEST(the_manifest_of_an_archive_is_at_its_top),
-		TEST(archive_has_no_trailing_padding),
-		TEST(concatenated_archives_are_read),
-		TEST(paths_of_other_tools_are_understood),
-		TEST(paths_that_leave_the_bundle_are_refused),
-		TEST(links_and_devices_are_refused),
-		TEST(file_links_are_followed_only_on_request),
-		TEST(a_link_to_a_folder_is_refused),
-		TEST(duplicate_path_is_refused),
-		TEST(a_hundred_thousand_files_are_too_many),
-		TEST(decompression_bomb_hits_the_limit),
-		TEST(invalid_archive_is_refused),
-		TEST(nested_gzip_is_refused),
-		TEST(data_errors_name_file_and_position),
-		TEST(conflicting_data_is_refused),
-		TEST(data_outside_the_roots_is_refused),
-		TEST(the_manifest_is_checked),
-		TEST(entry_points_and_versions_come_from_the_manifest),
-		TEST(patterns_select_rego_versions),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,10 +1,4 @@
 /* Tests of bundle signatures and delta bundles. */
-#include <stdarg.h>
-#include <stddef.h>
-#include <setjmp.h>
-#include <stdint.h>
-#include <cmocka.h>
-
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
@@ -12,16 +6,15 @@
 
 #include "opa/bundle/bundle.h"
 #include "base/jws.h"
+#include "unit/harness.h"
 
 /* -- JWS -- */
 
-static void
-base64url_round_trips(void **state)
+TEST_WITH(base64url_round_trips, NULL, NULL)
 {
 	struct buf text = { 0 }, back = { 0 };
 	char bytes[64];
 
-	UNUSED(state);
 	for (size_t len = 0; len <= sizeof(bytes); len++) {
 		for (size_t i = 0; i < len; i++)
 			bytes[i] = (char)(i * 37 + len);
@@ -40,8 +33,7 @@ base64url_round_trips(void **state)
 	buf_fini(&back);
 }
 
-static void
-hmac_matches_rfc_7515(void **state)
+TEST_WITH(hmac_matches_rfc_7515, NULL, NULL)
 {
 	/* Appendix A.1, with the key as bytes. */
 	static const char input[] =
@@ -50,7 +42,6 @@ hmac_matches_rfc_7515(void **state)
 	    "cGxlLmNvbS9pc19yb290Ijp0cnVlfQ";
 	struct buf key = { 0 }, mac = { 0 }, text = { 0 };
 
-	UNUSED(state);
 	assert_int_equal(jws_decode(STR("AyM1SysPpbyDfgZld3umj1qzKObwVMkoqQ-"
 	    "EstJQLr_T-1qS0gZH75aKtMN3Yj0iPS4hcgUuTwjAzZr1Z9CAow"), &key),
 	    OK);
@@ -64,8 +55,7 @@ hmac_matches_rfc_7515(void **state)
 	buf_fini(&text);
 }
 
-static void
-a_key_of_another_kind_is_refused(void **state)
+TEST_WITH(a_key_of_another_kind_is_refused, NULL, NULL)
 {
 	/* The Ed25519 example key from RFC 8410. */
 	static const char ed25519[] = "-----BEGIN PRIVATE KEY-----\n"
@@ -76,7 +66,6 @@ a_key_of_another_kind_is_refused(void **state)
 	struct buf sig = { 0 };
 	struct diag diag;
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(others); i++) {
 		assert_int_equal(jws_sign(jws_alg_find(str_from_c(others[i])),
 		    str_from_c(ed25519), STR("text"), &sig, &diag),
@@ -127,6 +116,8 @@ teardown(void **state)
 	return 0;
 }
 
+TEST_FIXTURE(setup, teardown);
+
 static const char *
 at(struct fixture *f, const char *path)
 {
@@ -166,8 +157,7 @@ read_as(struct fixture *f, const struct bundle_verifier *v)
 	return bundle_read_with(f->arena, f->dir, &options, &bundle, &f->diag);
 }
 
-static void
-tampered_bundle_is_refused(void **state)
+TEST(tampered_bundle_is_refused)
 {
 	struct fixture *f = *state;
 
@@ -197,8 +187,7 @@ tampered_bundle_is_refused(void **state)
 	assert_non_null(strstr(f->diag.text, "not found in the target"));
 }
 
-static void
-wrong_key_scope_or_algorithm_is_refused(void **state)
+TEST(wrong_key_scope_or_algorithm_is_refused)
 {
 	struct fixture *f = *state;
 	const struct bundle_verifier wrong[] = {
@@ -216,8 +205,7 @@ wrong_key_scope_or_algorithm_is_refused(void **state)
 	assert_string_equal(f->diag.text, "scope mismatch");
 }
 
-static void
-files_may_be_excluded_from_verification(void **state)
+TEST(files_may_be_excluded_from_verification)
 {
 	struct fixture *f = *state;
 	const char *pattern = "*.txt";
@@ -234,8 +222,7 @@ files_may_be_excluded_from_verification(void **state)
 }
 
 /* A signature does not depend on the bundle's location. */
-static void
-a_signed_folder_may_be_moved(void **state)
+TEST(a_signed_folder_may_be_moved)
 {
 	struct fixture *f = *state;
 	const struct bundle_options options = { .verifier = &verifier };
@@ -257,8 +244,7 @@ a_signed_folder_may_be_moved(void **state)
 }
 
 /* Packing drops the files that are signed but not part of the bundle. */
-static void
-packing_uses_the_verified_files(void **state)
+TEST(packing_uses_the_verified_files)
 {
 	struct fixture *f = *state;
 	const struct bundle_options options = { .verifier = &verifier };
@@ -285,8 +271,7 @@ packing_uses_the_verified_files(void **state)
 	buf_fini(&out);
 }
 
-static void
-several_bundles_are_placed_below_their_paths(void **state)
+TEST(several_bundles_are_placed_below_their_paths)
 {
 	static const struct {
 		const char *path, *place;
@@ -315,8 +300,7 @@ several_bundles_are_placed_below_their_paths(void **state)
 	assert_true(str_ends_with(str_from_c(place), STR("/x")));
 }
 
-static void
-malformed_signature_is_refused(void **state)
+TEST(malformed_signature_is_refused)
 {
 	static const char *const texts[] = {
 		"", "[]", "{}", "{\"signatures\": []}",
@@ -336,8 +320,7 @@ malformed_signature_is_refused(void **state)
 	}
 }
 
-static void
-a_bundle_that_is_written_twice_has_the_same_bytes(void **state)
+TEST(a_bundle_that_is_written_twice_has_the_same_bytes)
 {
 	struct fixture *f = *state;
 	const struct rego_source sources[] = {
@@ -395,8 +378,7 @@ patch(struct fixture *f, const char *before, const char *operations,
 	return e;
 }
 
-static void
-operations_apply_in_order(void **state)
+TEST(operations_apply_in_order)
 {
 	static const struct {
 		const char *before, *operations, *after;
@@ -429,8 +411,7 @@ operations_apply_in_order(void **state)
 	buf_fini(&out);
 }
 
-static void
-missing_path_leaves_data_unchanged(void **state)
+TEST(missing_path_leaves_data_unchanged)
 {
 	static const char *const operations[] = {
 		"{\"op\":\"remove\",\"path\":\"/x\"}",
@@ -453,8 +434,7 @@ missing_path_leaves_data_unchanged(void **state)
 	buf_fini(&out);
 }
 
-static void
-invalid_patch_is_refused(void **state)
+TEST(invalid_patch_is_refused)
 {
 	static const char *const operations[] = {
 		"1", "{}", "{\"op\":\"move\",\"path\":\"/a\"}",
@@ -480,29 +460,4 @@ invalid_patch_is_refused(void **state)
 	    "{\"op\":\"upsert\",\"path\":\"/a/b\",\"value\":1}", &out),
 	    ERR_REFUSED);
 	buf_fini(&out);
-}
-
-int
-main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(base64url_round_trips),
-		cmocka_unit_test(hmac_matches_rfc_7515),
-		cmocka_unit_test(a_key_of_another_kind_is_refused),
-		TEST(tampered_bundle_is_refused),
-		TEST(wrong_key_scope_or_algorithm_is_refused),
-		TEST(files_may_be_excluded_from_verification),
-		TEST(a_signed_folder_may_be_moved),
-		TEST(packing_uses_the_verified_files),
-		TEST(several_bundles_are_placed_below_their_paths),
-		TEST(malformed_signature_is_refused),
-		TEST(a_bundle_that_is_written_twice_has_the_same_bytes),
-		TEST(operations_apply_in_order),
-		TEST(missing_path_leaves_data_unchanged),
-		TEST(invalid_patch_is_refused),
-	};
-#undef TEST
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

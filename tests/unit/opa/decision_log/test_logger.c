@@ -1,10 +1,4 @@
 /* Tests of the decision logger with files, stalled pipes and an HTTP collector. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 #include <fcntl.h>
 #include <signal.h>
 #include <stdio.h>
@@ -14,6 +8,7 @@
 #include <unistd.h>
 
 #include "opa/decision_log/logger.h"
+#include "unit/harness.h"
 
 enum { ALL = 8 << 20 };
 
@@ -99,6 +94,8 @@ teardown(void **state)
 	return 0;
 }
 
+TEST_FIXTURE(setup, teardown);
+
 static void
 open_logger(struct fixture *f, const char *to, int stream, const char *token)
 {
@@ -164,8 +161,7 @@ expect_all(const struct fixture *f, unsigned n)
 	assert_int_equal(str_find(buf_str(&f->got), STR("{\"n\""), at), -1);
 }
 
-static void
-file_gets_json_lines_and_can_be_rotated(void **state)
+TEST(file_gets_json_lines_and_can_be_rotated)
 {
 	struct fixture *f = *state;
 	struct buf path = { 0 }, old = { 0 }, text = { 0 };
@@ -189,8 +185,7 @@ file_gets_json_lines_and_can_be_rotated(void **state)
 	buf_fini(&text);
 }
 
-static void
-stalled_pipe_does_not_block(void **state)
+TEST(stalled_pipe_does_not_block)
 {
 	struct fixture *f = *state;
 	int ends[2];
@@ -205,8 +200,7 @@ stalled_pipe_does_not_block(void **state)
 	assert_int_equal(close(ends[1]), 0);
 }
 
-static void
-fifo_without_reader_does_not_block(void **state)
+TEST(fifo_without_reader_does_not_block)
 {
 	struct fixture *f = *state;
 	struct buf path = { 0 };
@@ -220,8 +214,7 @@ fifo_without_reader_does_not_block(void **state)
 	buf_fini(&path);
 }
 
-static void
-uploads_respect_the_size_limit(void **state)
+TEST(uploads_respect_the_size_limit)
 {
 	struct fixture *f = *state;
 	struct buf path = { 0 };
@@ -241,8 +234,7 @@ uploads_respect_the_size_limit(void **state)
 	buf_fini(&path);
 }
 
-static void
-failed_upload_is_retried_after_restart(void **state)
+TEST(failed_upload_is_retried_after_restart)
 {
 	struct fixture *f = *state;
 
@@ -261,8 +253,7 @@ failed_upload_is_retried_after_restart(void **state)
 }
 
 /* Otherwise a disk that the spool filled would stay full. */
-static void
-spool_is_uploaded_while_the_disk_is_full(void **state)
+TEST(spool_is_uploaded_while_the_disk_is_full)
 {
 	struct fixture *f = *state;
 	struct rlimit before, none;
@@ -285,8 +276,7 @@ spool_is_uploaded_while_the_disk_is_full(void **state)
 	expect_all(f, 10);
 }
 
-static void
-only_the_oversized_event_is_lost(void **state)
+TEST(only_the_oversized_event_is_lost)
 {
 	struct fixture *f = *state;
 	struct buf event = { 0 };
@@ -305,8 +295,7 @@ only_the_oversized_event_is_lost(void **state)
 	buf_fini(&event);
 }
 
-static void
-lost_events_are_counted(void **state)
+TEST(lost_events_are_counted)
 {
 	struct fixture *f = *state;
 	struct buf large = { 0 };
@@ -324,8 +313,7 @@ lost_events_are_counted(void **state)
 	buf_fini(&large);
 }
 
-static void
-non_http_url_is_rejected(void **state)
+TEST(non_http_url_is_rejected)
 {
 	struct fixture *f = *state;
 	const struct decision_log_config config = { .to = "ftp://127.0.0.1/",
@@ -335,23 +323,4 @@ non_http_url_is_rejected(void **state)
 	assert_int_equal(decision_log_new(&f->loop, &config, &f->logger,
 	    &diag), ERR_INVAL);
 	assert_null(f->logger);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-#define TEST(fn) cmocka_unit_test_setup_teardown(fn, setup, teardown)
-		TEST(file_gets_json_lines_and_can_be_rotated),
-		TEST(stalled_pipe_does_not_block),
-		TEST(fifo_without_reader_does_not_block),
-		TEST(uploads_respect_the_size_limit),
-		TEST(failed_upload_is_retried_after_restart),
-		TEST(spool_is_uploaded_while_the_disk_is_full),
-		TEST(only_the_oversized_event_is_lost),
-		TEST(lost_events_are_counted),
-		TEST(non_http_url_is_rejected),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

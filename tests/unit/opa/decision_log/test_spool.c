@@ -1,10 +1,4 @@
 /* Tests of the decision log's on-disk queue. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 #include <dirent.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -12,6 +6,7 @@
 
 #include "base/limit_events.h"
 #include "opa/decision_log/spool.h"
+#include "unit/harness.h"
 
 enum { SPOOL_BYTES = 64 << 10, ALL = 1 << 20 };
 
@@ -45,6 +40,8 @@ teardown(void **state)
 	mem_free(f);
 	return 0;
 }
+
+TEST_FIXTURE(setup, teardown);
 
 static void
 reopen(struct fixture *f)
@@ -92,8 +89,7 @@ oldest(const struct fixture *f, char ret[128])
 	closedir(dir);
 }
 
-static void
-events_are_returned_in_order_until_acked(void **state)
+TEST(events_are_returned_in_order_until_acked)
 {
 	struct fixture *f = *state;
 
@@ -111,8 +107,7 @@ events_are_returned_in_order_until_acked(void **state)
 	assert_int_equal(spool_lost(f->spool), 0);
 }
 
-static void
-restart_resumes_at_the_acked_offset(void **state)
+TEST(restart_resumes_at_the_acked_offset)
 {
 	struct fixture *f = *state;
 
@@ -127,8 +122,7 @@ restart_resumes_at_the_acked_offset(void **state)
 	assert_int_equal(spool_lost(f->spool), 0);
 }
 
-static void
-torn_line_does_not_affect_others(void **state)
+TEST(torn_line_does_not_affect_others)
 {
 	struct fixture *f = *state;
 	char path[128];
@@ -144,8 +138,7 @@ torn_line_does_not_affect_others(void **state)
 	expect(f, ALL, "");
 }
 
-static void
-corrupt_line_is_skipped_and_counted(void **state)
+TEST(corrupt_line_is_skipped_and_counted)
 {
 	struct fixture *f = *state;
 	char path[128];
@@ -164,8 +157,7 @@ corrupt_line_is_skipped_and_counted(void **state)
 	assert_int_equal(spool_lost(f->spool), 1);
 }
 
-static void
-full_spool_evicts_the_oldest_events(void **state)
+TEST(full_spool_evicts_the_oldest_events)
 {
 	struct fixture *f = *state;
 	struct buf found = { 0 };
@@ -191,8 +183,7 @@ full_spool_evicts_the_oldest_events(void **state)
 }
 
 /* An acknowledgment for an evicted segment must not remove newer events. */
-static void
-ack_after_eviction_is_ignored(void **state)
+TEST(ack_after_eviction_is_ignored)
 {
 	struct fixture *f = *state;
 	char event[1024];
@@ -207,8 +198,7 @@ ack_after_eviction_is_ignored(void **state)
 	expect(f, 1, event);
 }
 
-static void
-batch_larger_than_the_spool_is_refused(void **state)
+TEST(batch_larger_than_the_spool_is_refused)
 {
 	struct fixture *f = *state;
 	char *event = mem_alloc(SPOOL_BYTES + 1);
@@ -224,8 +214,7 @@ batch_larger_than_the_spool_is_refused(void **state)
 	mem_free(event);
 }
 
-static void
-second_open_fails_on_the_lock(void **state)
+TEST(second_open_fails_on_the_lock)
 {
 	struct fixture *f = *state;
 	struct spool *other = NULL;
@@ -233,22 +222,4 @@ second_open_fails_on_the_lock(void **state)
 
 	assert_int_equal(spool_open(f->dir, SPOOL_BYTES, &other, &diag), ERR_BUSY);
 	assert_null(other);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-#define TEST(fn) cmocka_unit_test_setup_teardown(fn, setup, teardown)
-		TEST(events_are_returned_in_order_until_acked),
-		TEST(restart_resumes_at_the_acked_offset),
-		TEST(torn_line_does_not_affect_others),
-		TEST(corrupt_line_is_skipped_and_counted),
-		TEST(full_spool_evicts_the_oldest_events),
-		TEST(ack_after_eviction_is_ignored),
-		TEST(batch_larger_than_the_spool_is_refused),
-		TEST(second_open_fails_on_the_lock),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

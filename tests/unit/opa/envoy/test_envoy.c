@@ -1,13 +1,7 @@
 /* Tests of the OPA-Envoy plugin's input and result formats. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "base/protobuf.h"
 #include "opa/envoy/envoy.h"
+#include "unit/harness.h"
 
 static struct value
 json(struct arena *arena, const char *text)
@@ -49,8 +43,7 @@ assert_input(const char *target, const char *type, const char *body, const char 
 	arena_free(arena);
 }
 
-static void
-target_is_normalized_or_rejected(void **state)
+TEST(target_is_normalized_or_rejected)
 {
 	static const char *const rows[][2] = {
 		{ "/a/b%2Fc?x=/..", "[\"a\",\"b\",\"c\"]" },
@@ -63,7 +56,6 @@ target_is_normalized_or_rejected(void **state)
 		{ "/a%0a" }, { "http://a/b" }, { "a/b" }, { "/?a%00b=1" },
 	};
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(rows); i++)
 		assert_input(rows[i][0], "", "", "parsed_path", rows[i][1]);
 	assert_input("/", "", "", "parsed_query", "{}");
@@ -77,8 +69,7 @@ target_is_normalized_or_rejected(void **state)
 #define PART(rest, value) "--B\r\nContent-Disposition: form-data; " rest "\r\n\r\n" value "\r\n"
 #define FIELD(rest) PART(rest, "1") "--B--\r\n"
 
-static void
-body_is_parsed_or_rejected(void **state)
+TEST(body_is_parsed_or_rejected)
 {
 	static const char *const rows[][3] = {
 		{ JSON, "{\"a\":[\"\\\":\"]}", "{\"a\":[\"\\\":\"]}" },
@@ -112,13 +103,11 @@ body_is_parsed_or_rejected(void **state)
 		{ MULTIPART, FIELD("name=a\r\nContent-Type: text/plain; charset=utf-16") },
 	};
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(rows); i++)
 		assert_input("/", rows[i][0], rows[i][1], "parsed_body", rows[i][2]);
 }
 
-static void
-a_decision_is_a_boolean_or_an_object(void **state)
+TEST(a_decision_is_a_boolean_or_an_object)
 {
 	static const char *const wrong[] = { "null", "\"yes\"", "{}",
 		"{\"allowed\":1}", "{\"allowed\":true,\"headers\":{\"a\":1}}",
@@ -130,7 +119,6 @@ a_decision_is_a_boolean_or_an_object(void **state)
 	struct opa_authz_result result;
 	struct diag diag = { 0 };
 
-	UNUSED(state);
 	assert_int_equal(opa_envoy_parse_result(arena, value_bool(true), &result,
 	    &diag), OK);
 	assert_false(result.denied);
@@ -155,16 +143,4 @@ a_decision_is_a_boolean_or_an_object(void **state)
 				     json(arena, wrong[i]), &result, &diag),
 		    ERR_INVAL);
 	arena_free(arena);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(target_is_normalized_or_rejected),
-		cmocka_unit_test(body_is_parsed_or_rejected),
-		cmocka_unit_test(a_decision_is_a_boolean_or_an_object),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,14 +1,9 @@
 /* Tests of the OPA REST API without HTTP. They cover what the recorded OPA
  * responses in tests/opa cannot. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 #include <pthread.h>
 
 #include "opa/server/opa.h"
+#include "unit/harness.h"
 
 #define POLICY \
 	"package p\n\nx := data.n\n\nslow if { " \
@@ -41,13 +36,11 @@ put_policy(struct opa *opa)
 	buf_fini(&out);
 }
 
-static void
-write_preserves_other_documents(void **state)
+TEST(write_preserves_other_documents)
 {
 	struct opa *opa = opa_new(&(struct opa_config){ .version = REGO_V1 });
 	struct buf out = { 0 }, target = { 0 };
 
-	UNUSED(state);
 	put_policy(opa);
 	/* Enough writes to compact the snapshot chain. */
 	for (unsigned i = 0; i < 500; i++) {
@@ -67,15 +60,13 @@ write_preserves_other_documents(void **state)
 	opa_free(opa);
 }
 
-static void
-fuel_limit_stops_an_evaluation(void **state)
+TEST(fuel_limit_stops_an_evaluation)
 {
 	const struct opa_config config = { .version = REGO_V1,
 		.limits = { .fuel = 10000 } };
 	struct opa *opa = opa_new(&config);
 	struct buf out = { 0 };
 
-	UNUSED(state);
 	put_policy(opa);
 	assert_int_equal(call_api(opa, "GET", "/v1/data/p/slow", "", &out), 500);
 	assert_non_null(strstr(buf_cstr(&out), "\"internal_error\""));
@@ -83,8 +74,7 @@ fuel_limit_stops_an_evaluation(void **state)
 	opa_free(opa);
 }
 
-static void
-canceled_evaluation_returns_an_error(void **state)
+TEST(canceled_evaluation_returns_an_error)
 {
 	struct opa *opa = opa_new(&(struct opa_config){ .version = REGO_V1 });
 	const struct opa_request request = { .method = STR("GET"),
@@ -92,7 +82,6 @@ canceled_evaluation_returns_an_error(void **state)
 	struct opa_response response = { 0 };
 	atomic_bool cancel = true;
 
-	UNUSED(state);
 	put_policy(opa);
 	opa_handle(opa, &request, &cancel, &response);
 	assert_int_equal(response.status, 500);
@@ -102,15 +91,13 @@ canceled_evaluation_returns_an_error(void **state)
 	opa_free(opa);
 }
 
-static void
-print_output_is_returned(void **state)
+TEST(print_output_is_returned)
 {
 	struct opa *opa = opa_new(&(struct opa_config){ .version = REGO_V1 });
 	const struct opa_request request = { .method = STR("GET"),
 		.target = STR("/v1/data/p/say") };
 	struct opa_response response = { 0 };
 
-	UNUSED(state);
 	put_policy(opa);
 	opa_handle(opa, &request, NULL, &response);
 	assert_string_equal(buf_cstr(&response.printed), "hello\n");
@@ -120,8 +107,7 @@ print_output_is_returned(void **state)
 }
 
 /* The event loop uses the fast path and defers everything else to workers. */
-static void
-fast_path_handles_only_cheap_queries(void **state)
+TEST(fast_path_handles_only_cheap_queries)
 {
 	struct opa *opa = opa_new(&(struct opa_config){ .version = REGO_V1 });
 	struct opa_request request = { .method = STR("POST"),
@@ -130,7 +116,6 @@ fast_path_handles_only_cheap_queries(void **state)
 	struct opa_response response = { 0 };
 	struct buf out = { 0 };
 
-	UNUSED(state);
 	put_policy(opa);
 	assert_int_equal(call_api(opa, "PUT", "/v1/data/n", "7", &out), 204);
 	assert_false(opa_handle_fast(opa, &request, &response)); /* Not compiled yet. */
@@ -155,14 +140,12 @@ fast_path_handles_only_cheap_queries(void **state)
 	opa_free(opa);
 }
 
-static void
-data_filters_refer_to_opa(void **state)
+TEST(data_filters_refer_to_opa)
 {
 	const struct opa_config config = { .version = REGO_V1 };
 	struct opa *opa = opa_new(&config);
 	struct buf response = { 0 };
 
-	UNUSED(state);
 	assert_int_equal(call_api(opa, "POST", "/v1/compile/a/b", "{\"query\":\"true\"}",
 	    &response), 400);
 	assert_non_null(strstr(buf_cstr(&response), "use opa"));
@@ -171,8 +154,7 @@ data_filters_refer_to_opa(void **state)
 }
 
 /* Compile time grows much faster than the query's length. */
-static void
-a_long_query_is_refused(void **state)
+TEST(a_long_query_is_refused)
 {
 	const struct opa_config config = { .version = REGO_V1, .query_max = 5 };
 	static const struct {
@@ -188,7 +170,6 @@ a_long_query_is_refused(void **state)
 	struct opa *opa = opa_new(&config);
 	struct buf response = { 0 };
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
 		buf_clear(&response);
 		assert_int_equal(call_api(opa, rows[i].method, rows[i].target,
@@ -200,15 +181,13 @@ a_long_query_is_refused(void **state)
 	opa_free(opa);
 }
 
-static void
-decisions_have_ids_of_their_own(void **state)
+TEST(decisions_have_ids_of_their_own)
 {
 	const struct opa_config config = { .version = REGO_V1,
 		.decision_ids = true };
 	struct opa *opa = opa_new(&config);
 	struct buf one = { 0 }, other = { 0 };
 
-	UNUSED(state);
 	assert_int_equal(call_api(opa, "GET", "/v1/data/n", "", &one), 200);
 	assert_int_equal(call_api(opa, "GET", "/v1/data/n", "", &other), 200);
 	assert_int_equal(one.len, strlen("{\"decision_id\":\"\"}\n") + 36);
@@ -218,8 +197,7 @@ decisions_have_ids_of_their_own(void **state)
 	opa_free(opa);
 }
 
-static void
-authz_sees_the_normalized_path(void **state)
+TEST(authz_sees_the_normalized_path)
 {
 	static const char *const secrets[] = { "/v1/data/secret",
 		"/v1/data/secret/", "/v1/data//secret", "/v1/data///secret//",
@@ -235,7 +213,6 @@ authz_sees_the_normalized_path(void **state)
 	struct rego_errors errors = { .arena = arena_new() };
 	struct buf out = { 0 };
 
-	UNUSED(state);
 	assert_int_equal(opa_load(opa, &parts, &errors), OK);
 	assert_int_equal(call_api(opa, "GET", "/v1/data/open", "", &out), 200);
 	for (size_t i = 0; i < ARRAY_LEN(secrets); i++)
@@ -246,8 +223,7 @@ authz_sees_the_normalized_path(void **state)
 	opa_free(opa);
 }
 
-static void
-system_is_protected_from_both_apis(void **state)
+TEST(system_is_protected_from_both_apis)
 {
 	static const char *const refused[][3] = {
 		{ "PUT", "/v1/policies/x", "package system.authz\nallow := true" },
@@ -271,7 +247,6 @@ system_is_protected_from_both_apis(void **state)
 	struct rego_errors errors = { .arena = arena_new() };
 	struct buf out = { 0 };
 
-	UNUSED(state);
 	assert_int_equal(rego_parse_value(errors.arena, STR("{\"system\":{\"token\":1}}"),
 	    &parts.data, &errors), OK);
 	assert_int_equal(opa_load(opa, &parts, &errors), OK);
@@ -292,8 +267,7 @@ system_is_protected_from_both_apis(void **state)
 	arena_free(errors.arena);
 }
 
-static void
-diagnostic_parameters_do_not_change_a_result(void **state)
+TEST(diagnostic_parameters_do_not_change_a_result)
 {
 	static const char *const params[] = { "", "explain=fails", "explain=full",
 		"explain=notes&pretty", "instrument", "rule_labels" };
@@ -302,7 +276,6 @@ diagnostic_parameters_do_not_change_a_result(void **state)
 	struct arena *arena = arena_new();
 	struct buf out = { 0 };
 
-	UNUSED(state);
 	assert_int_equal(call_api(opa, "PUT", "/v1/policies/p", "package p\n"
 	    "c := 1\nc := 2\ndeny if { c; input.m == 1 }\nallow if not deny\n"
 	    "n := sum([x | some x in numbers.range(1, input); x > 0; x > 1; x > 2])",
@@ -334,14 +307,12 @@ count_up(void *opa)
 	return NULL;
 }
 
-static void
-concurrent_writes_are_not_lost(void **state)
+TEST(concurrent_writes_are_not_lost)
 {
 	struct opa *opa = opa_new(&(struct opa_config){ .version = REGO_V1 });
 	struct buf out = { 0 };
 	pthread_t threads[4];
 
-	UNUSED(state);
 	assert_int_equal(call_api(opa, "PUT", "/v1/data/list", "[]", &out), 204);
 	for (size_t i = 0; i < ARRAY_LEN(threads); i++)
 		assert_int_equal(pthread_create(&threads[i], NULL, count_up,
@@ -355,15 +326,13 @@ concurrent_writes_are_not_lost(void **state)
 	opa_free(opa);
 }
 
-static void
-response_size_is_bounded_by_memory_limit(void **state)
+TEST(response_size_is_bounded_by_memory_limit)
 {
 	const struct opa_config config = { .version = REGO_V1,
 		.limits = { .memory = 8 << 20 } };
 	struct opa *opa = opa_new(&config);
 	struct buf body = { 0 }, out = { 0 };
 
-	UNUSED(state);
 	buf_printf(&body, "{\"input\":\"%0100000d\",\"query\":", 0);
 	buf_add_c(&body, "\"some i in numbers.range(1, 200); x := input\"}");
 	assert_int_equal(call_api(opa, "POST", "/v1/query", buf_cstr(&body), &out),
@@ -393,8 +362,7 @@ response_size_is_bounded_by_memory_limit(void **state)
 }
 
 /* Before the first bundle, the mask rules are unknown. */
-static void
-nothing_is_logged_before_the_first_bundle(void **state)
+TEST(nothing_is_logged_before_the_first_bundle)
 {
 	uv_loop_t loop;
 	struct metrics *metrics = metrics_new();
@@ -406,7 +374,6 @@ nothing_is_logged_before_the_first_bundle(void **state)
 	struct buf out = { 0 };
 	struct opa *opa;
 
-	UNUSED(state);
 	assert_int_equal(uv_loop_init(&loop), 0);
 	assert_int_equal(decision_log_new(&loop, &to, &config.log.logger, NULL),
 	    OK);
@@ -429,28 +396,4 @@ nothing_is_logged_before_the_first_bundle(void **state)
 	metrics_free(metrics);
 	arena_free(errors.arena);
 	buf_fini(&out);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(write_preserves_other_documents),
-		cmocka_unit_test(fuel_limit_stops_an_evaluation),
-		cmocka_unit_test(canceled_evaluation_returns_an_error),
-		cmocka_unit_test(print_output_is_returned),
-		cmocka_unit_test(fast_path_handles_only_cheap_queries),
-		cmocka_unit_test(data_filters_refer_to_opa),
-		cmocka_unit_test(a_long_query_is_refused),
-		cmocka_unit_test(decisions_have_ids_of_their_own),
-		cmocka_unit_test(
-		    authz_sees_the_normalized_path),
-		cmocka_unit_test(system_is_protected_from_both_apis),
-		cmocka_unit_test(diagnostic_parameters_do_not_change_a_result),
-		cmocka_unit_test(concurrent_writes_are_not_lost),
-		cmocka_unit_test(response_size_is_bounded_by_memory_limit),
-		cmocka_unit_test(nothing_is_logged_before_the_first_bundle),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,13 +1,9 @@
 /* Calls builtins directly and compares their results with those of OPA 1.23.3.
  * Also tests fuel and memory accounting. */
-#include <stdarg.h>
-#include <stddef.h>
-#include <setjmp.h>
-#include <stdint.h>
 #include <stdio.h>
-#include <cmocka.h>
 
 #include "rego/builtin/builtin.h"
+#include "unit/harness.h"
 
 static uint64_t fuel_left;
 
@@ -107,14 +103,30 @@ static const struct builtin_case cases[] = {
 #undef C
 };
 
-static void
-builtin_results_match_opa(void **state)
+TEST(table_is_sorted_and_complete)
+{
+	const struct builtin *all;
+	size_t i, n;
+
+	all = builtin_all(&n);
+	assert_int_equal(n, 209);
+	for (i = 0; i < n; i++) {
+		assert_ptr_equal(builtin_find(str_from_c(all[i].name)),
+		    &all[i]);
+		assert_true(all[i].arity <= BUILTIN_ARGS_MAX);
+		assert_int_equal(all[i].type[0], '(');
+		if (i > 0)
+			assert_true(strcmp(all[i - 1].name, all[i].name) < 0);
+	}
+	assert_null(builtin_find(STR("no.such")));
+}
+
+TEST(builtin_results_match_opa)
 {
 	struct arena *arena = arena_new();
 	struct buf got = { 0 };
 	size_t i, failed = 0;
 
-	UNUSED(state);
 	for (i = 0; i < ARRAY_LEN(cases); i++) {
 		fuel_left = 1000000;
 		buf_clear(&got);
@@ -132,28 +144,7 @@ builtin_results_match_opa(void **state)
 	assert_int_equal(failed, 0);
 }
 
-static void
-table_is_sorted_and_complete(void **state)
-{
-	const struct builtin *all;
-	size_t i, n;
-
-	UNUSED(state);
-	all = builtin_all(&n);
-	assert_int_equal(n, 209);
-	for (i = 0; i < n; i++) {
-		assert_ptr_equal(builtin_find(str_from_c(all[i].name)),
-		    &all[i]);
-		assert_true(all[i].arity <= BUILTIN_ARGS_MAX);
-		assert_int_equal(all[i].type[0], '(');
-		if (i > 0)
-			assert_true(strcmp(all[i - 1].name, all[i].name) < 0);
-	}
-	assert_null(builtin_find(STR("no.such")));
-}
-
-static void
-large_results_halt_at_memory_limit(void **state)
+TEST(large_results_halt_at_memory_limit)
 {
 	static const struct builtin_case big[] = {
 		{ "numbers.range", "[1, 1000000000000]", NULL },
@@ -165,7 +156,6 @@ large_results_halt_at_memory_limit(void **state)
 	struct buf got = { 0 };
 	size_t i;
 
-	UNUSED(state);
 	for (i = 0; i < ARRAY_LEN(big); i++) {
 		arena_reset(arena);
 		arena_set_budget(arena, 1 << 20);
@@ -179,13 +169,11 @@ large_results_halt_at_memory_limit(void **state)
 	arena_free(arena);
 }
 
-static void
-long_loops_halt_when_fuel_is_exhausted(void **state)
+TEST(long_loops_halt_when_fuel_is_exhausted)
 {
 	struct arena *arena = arena_new();
 	struct buf got = { 0 };
 
-	UNUSED(state);
 	fuel_left = 100;
 	call(arena, "numbers.range", "[1, 100000]", &got);
 	assert_string_equal(buf_cstr(&got), "halt: ");
@@ -214,12 +202,10 @@ cost(const char *name, const char *head, const char *part, unsigned n,
 }
 
 /* Uses certificate serial numbers of 1,000 and 10,000 bytes. */
-static void
-big_serial_numbers_cost_quadratic_fuel(void **state)
+TEST(big_serial_numbers_cost_quadratic_fuel)
 {
 	const char *name = "crypto.x509.parse_certificates";
 
-	UNUSED(state);
 	assert_in_range(cost(name, "[\"MIID+DCCA/ICggPsAQAA", "AAAA", 333, "AAAwADAA\"]"), 0,
 	    10000);
 	assert_in_range(cost(name, "[\"MIInIDCCJxoCgicUAQAA", "AAAA", 3333, "AAAwADAA\"]"),
@@ -227,8 +213,7 @@ big_serial_numbers_cost_quadratic_fuel(void **state)
 }
 
 /* The CA excludes 40 domains and the leaf certificate has 2,000 names. */
-static void
-name_constraints_cost_fuel_per_pair(void **state)
+TEST(name_constraints_cost_fuel_per_pair)
 {
 	static const char head[] =
 	    "[\"MIIBuDCCAWqgAwIBAgIBBTAFBgMrZXAwDDEKMAgGA1UEAwwBcjAeFw02MDAxMDEwMD"
@@ -248,18 +233,15 @@ name_constraints_cost_fuel_per_pair(void **state)
 	    "MAUGAytlcANBAHQf9jdGzVpZBJmvsWz8Rvl6a9yzmEcNsEhBnQuiLA9rfJ7dp5bOvS"
 	    "p4DztgZEnQ1liPg+aeXO7fDhgbAMMaQQo=\"]";
 
-	UNUSED(state);
 	assert_in_range(cost("crypto.x509.parse_and_verify_certificates", head,
 	    "ggFh", 2000, tail), 2000 * 40, 1000000);
 }
 
 /* Each of 1,000 names is searched for among all of them. */
-static void
-graphql_name_lookups_cost_quadratic_fuel(void **state)
+TEST(graphql_name_lookups_cost_quadratic_fuel)
 {
 	const uint64_t min_cost = 1000 * 1000, max_cost = 10 * min_cost;
 
-	UNUSED(state);
 	assert_in_range(cost("graphql.is_valid", "[\"{ a(", "x: 1 ", 1000,
 	    ") }\", \"type Query { a(x: Int): Int }\"]"), min_cost, max_cost);
 	assert_in_range(cost("graphql.is_valid", "[\"", "query q { a } ", 1000,
@@ -270,8 +252,7 @@ graphql_name_lookups_cost_quadratic_fuel(void **state)
 }
 
 /* Braces around a glob keep its meaning but bypass the bit-parallel fast path. */
-static void
-glob_fast_path_agrees_with_regex(void **state)
+TEST(glob_fast_path_agrees_with_regex)
 {
 	static const char glob_runes[] = "ab/.**?a", text_runes[] = "aabb./";
 	struct arena *arena = arena_new();
@@ -279,7 +260,6 @@ glob_fast_path_agrees_with_regex(void **state)
 	unsigned matched = 0;
 	struct rng rng;
 
-	UNUSED(state);
 	rng_seed(&rng, 11);
 	for (int i = 0; i < 20000; i++) {
 		static const char *const delimiters[] = { "null", "[]",
@@ -313,13 +293,11 @@ glob_fast_path_agrees_with_regex(void **state)
 	arena_free(arena);
 }
 
-static void
-rand_intn_depends_only_on_seed_and_key(void **state)
+TEST(rand_intn_depends_only_on_seed_and_key)
 {
 	struct arena *arena = arena_new();
 	struct buf a = { 0 }, b = { 0 }, c = { 0 };
 
-	UNUSED(state);
 	fuel_left = 1000000;
 	call(arena, "rand.intn", "[\"x\", 1000000000]", &a);
 	call(arena, "rand.intn", "[\"x\", 1000000000]", &b);
@@ -330,22 +308,4 @@ rand_intn_depends_only_on_seed_and_key(void **state)
 	buf_fini(&b);
 	buf_fini(&c);
 	arena_free(arena);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(table_is_sorted_and_complete),
-		cmocka_unit_test(builtin_results_match_opa),
-		cmocka_unit_test(large_results_halt_at_memory_limit),
-		cmocka_unit_test(long_loops_halt_when_fuel_is_exhausted),
-		cmocka_unit_test(big_serial_numbers_cost_quadratic_fuel),
-		cmocka_unit_test(name_constraints_cost_fuel_per_pair),
-		cmocka_unit_test(graphql_name_lookups_cost_quadratic_fuel),
-		cmocka_unit_test(glob_fast_path_agrees_with_regex),
-		cmocka_unit_test(rand_intn_depends_only_on_seed_and_key),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,13 +1,7 @@
 /* Tests http.send and net.lookup_ip_addr as policies see them, with a fake
  * network host. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "rego/rego.h"
+#include "unit/harness.h"
 
 /* A fake host that returns a canned response and counts calls. */
 struct fake_net {
@@ -76,8 +70,7 @@ evaluate(struct fake_net *fake, struct rego_net_memo *memo, struct arena *arena,
 
 #define SEND "http.send({\"method\": \"get\", \"url\": \"x\""
 
-static void
-response_headers_and_body_are_decoded(void **state)
+TEST(response_headers_and_body_are_decoded)
 {
 	static const struct rego_header headers[] = {
 		{ { "X-Two", 5 }, { "a", 1 } },
@@ -88,7 +81,6 @@ response_headers_and_body_are_decoded(void **state)
 				   STR("{\"a\": 1}") } };
 	struct arena *arena = arena_new();
 
-	UNUSED(state);
 	assert_string_equal(evaluate(&fake, NULL, arena, SEND "})"),
 	    "{\"body\":{\"a\":1},\"headers\":{\"content-type\":"
 	    "[\"application/a+json ; b=c\"],\"x-two\":[\"a\",\"b\"]},"
@@ -109,8 +101,7 @@ response_headers_and_body_are_decoded(void **state)
 	arena_free(arena);
 }
 
-static void
-equal_requests_are_sent_once(void **state)
+TEST(equal_requests_are_sent_once)
 {
 	struct fake_net fake = { .reply = { .status = 500 } };
 	struct arena *arena = arena_new();
@@ -121,7 +112,6 @@ equal_requests_are_sent_once(void **state)
 	    ", \"headers\": {\"a\": \"3\", \"b\": \"2\"}, "
 	    "\"cache_ignored_headers\": [\"a\"]}).status_code]";
 
-	UNUSED(state);
 	assert_string_equal(evaluate(&fake, NULL, arena, twice), "[500,500]");
 	assert_int_equal(fake.sent, 1);
 	assert_string_equal(evaluate(&fake, NULL, arena,
@@ -140,13 +130,11 @@ equal_requests_are_sent_once(void **state)
 	arena_free(arena);
 }
 
-static void
-error_is_undefined_unless_raise_error_is_false(void **state)
+TEST(error_is_undefined_unless_raise_error_is_false)
 {
 	struct fake_net fake = { .e = ERR_TIMEOUT };
 	struct arena *arena = arena_new();
 
-	UNUSED(state);
 	assert_string_equal(evaluate(&fake, NULL, arena, SEND "})"), "");
 	assert_string_equal(evaluate(&fake, NULL, arena,
 				SEND ", \"raise_error\": false})"),
@@ -164,16 +152,4 @@ error_is_undefined_unless_raise_error_is_false(void **state)
 				SEND ", \"raise_error\": false})"),
 	    "eval_cancel_error: http.send: it broke");
 	arena_free(arena);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(response_headers_and_body_are_decoded),
-		cmocka_unit_test(equal_requests_are_sent_once),
-		cmocka_unit_test(error_is_undefined_unless_raise_error_is_false),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,12 +1,7 @@
 /* Compares the bytecode interpreter with the IR interpreter, and tests the
  * disassembler. The differential tests in tests/rego cover many more policies. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-
-#include <cmocka.h>
-
 #include "rego/rego.h"
+#include "unit/harness.h"
 
 /* Prepares a query. Returns NULL if the module does not compile. */
 static struct rego_query *
@@ -98,10 +93,8 @@ static const struct {
 	    "[2, [4], [5]]" },
 };
 
-static void
-both_interpreters_agree(void **state)
+TEST(both_interpreters_agree)
 {
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(values); i++) {
 		struct buf module = { 0 }, fast = { 0 }, plain = { 0 };
 		struct rego_query *query;
@@ -120,8 +113,7 @@ both_interpreters_agree(void **state)
 	}
 }
 
-static void
-both_interpreters_list_conflicting_values(void **state)
+TEST(both_interpreters_list_conflicting_values)
 {
 	static const char *const cases[] = {
 		"p := 1 if input.a\n"
@@ -135,7 +127,6 @@ both_interpreters_list_conflicting_values(void **state)
 		value_bool(true) };
 	struct rego_eval eval = { .input = value_object_sorted(&pair, 1) };
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		struct buf module = { 0 }, fast = { 0 }, plain = { 0 };
 		struct rego_query *query;
@@ -236,8 +227,7 @@ prepare_many_rules(struct rng *rng)
 	return query;
 }
 
-static void
-rule_index_finds_all_matching_rules(void **state)
+TEST(rule_index_finds_all_matching_rules)
 {
 	static const char *const inputs[] = { "{\"x\":1,\"y\":{\"z\":\"ab\"}}",
 		"{\"x\":\"abc\",\"y\":{\"z\":2.5}}", "{\"x\":\"b.c\"}",
@@ -249,7 +239,6 @@ rule_index_finds_all_matching_rules(void **state)
 	struct rng rng;
 	int compared = 0;
 
-	UNUSED(state);
 	rng_seed(&rng, 5);
 	for (int i = 0; i < 500; i++) {
 		struct rego_query *query = prepare_many_rules(&rng);
@@ -309,8 +298,7 @@ assert_same(const struct rego_query *query, struct rego_eval eval)
 	buf_fini(&plain);
 }
 
-static void
-key_index_selects_rules_by_present_keys(void **state)
+TEST(key_index_selects_rules_by_present_keys)
 {
 	static const char *const inputs[] = { "{\"user\":1,\"f\":{\"k7\":true}}",
 		"{\"f\":{\"k7\":true}}", "{\"user\":1,\"f\":[1]}", "3",
@@ -321,7 +309,6 @@ key_index_selects_rules_by_present_keys(void **state)
 	struct buf module = { 0 }, out = { 0 };
 	struct rego_query *query;
 
-	UNUSED(state);
 	buf_add_c(&module, "package t\nq := x if x := p with input.f as {\"k3\"}\n"
 	    "p contains 5000 if not input.user\n");
 	for (int i = 0; i < 5000; i++)
@@ -347,8 +334,7 @@ key_index_selects_rules_by_present_keys(void **state)
 }
 
 /* Each loop iteration is charged for all of its statements. */
-static void
-loop_iterations_consume_fuel(void **state)
+TEST(loop_iterations_consume_fuel)
 {
 	struct rego_query *query =
 	    prepare("package t\n"
@@ -358,7 +344,6 @@ loop_iterations_consume_fuel(void **state)
 	uint64_t used = 0;
 	struct buf out = { 0 };
 
-	UNUSED(state);
 	evaluate(query, (struct rego_eval){ .fuel_used = &used }, &out);
 	assert_string_equal(buf_cstr(&out), "[]");
 	assert_in_range(used, 200 * 200, 200 * 200 * 10);
@@ -370,8 +355,7 @@ loop_iterations_consume_fuel(void **state)
 	buf_fini(&out);
 }
 
-static void
-float_fast_path_matches_exact_arithmetic(void **state)
+TEST(float_fast_path_matches_exact_arithmetic)
 {
 	static const char *const numbers[] = { "0", "1", "3", "-2", "7", "0.1",
 		"0.3", "0.5", "2.5", "-0.7", "1.0", "0.333333333333333333",
@@ -390,7 +374,6 @@ float_fast_path_matches_exact_arithmetic(void **state)
 	struct arena *arena = arena_new();
 	struct buf text = { 0 };
 
-	UNUSED(state);
 	for (size_t r = 0; r < ARRAY_LEN(rules); r++) {
 		struct rego_query *query = prepare(arena_printf(arena,
 		    "package t\n%s\n", rules[r]), "data.t.p");
@@ -425,8 +408,7 @@ float_fast_path_matches_exact_arithmetic(void **state)
 	"default d := false\n" \
 	"d := 1 / input.y\n"
 
-static void
-inlined_rules_honor_with_and_depth_limit(void **state)
+TEST(inlined_rules_honor_with_and_depth_limit)
 {
 	static const char *const queries[] = { "data.t.p", "data.t",
 		"data.t.p with data.t.c as 7", "data.t.p with input.x as true",
@@ -434,7 +416,6 @@ inlined_rules_honor_with_and_depth_limit(void **state)
 	struct value_pair pair = { value_string_c("y") };
 	struct rego_eval eval = { .input = value_object_sorted(&pair, 1) };
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(queries); i++) {
 		struct rego_query *query = prepare(SHORT_RULES, queries[i]);
 
@@ -449,8 +430,7 @@ inlined_rules_honor_with_and_depth_limit(void **state)
 	}
 }
 
-static void
-error_in_inlinable_rule_is_reported_once(void **state)
+TEST(error_in_inlinable_rule_is_reported_once)
 {
 	struct rego_query *query = prepare("package t\n"
 	    "p if q\np if q > 1\nq := 1 / count(input)\n", "data.t.p");
@@ -459,7 +439,6 @@ error_in_inlinable_rule_is_reported_once(void **state)
 			   reported = { .arena = arena };
 	struct value v;
 
-	UNUSED(state);
 	assert_true(has_code(query, " give "));
 	assert_int_equal(rego_eval_value(query, &(struct rego_eval){
 	    .input = value_array(NULL, 0), .builtin_errors = &reported }, arena, &v,
@@ -469,37 +448,17 @@ error_in_inlinable_rule_is_reported_once(void **state)
 	arena_free(arena);
 }
 
-static void
-code_prints_as_text(void **state)
+TEST(code_prints_as_text)
 {
 	struct rego_query *query = prepare("package t\n"
 					   "p if input.x > 1\n",
 	    "data.t.p");
 	struct buf out = { 0 };
 
-	UNUSED(state);
 	rego_query_print_code(query, &out);
 	assert_non_null(strstr(buf_cstr(&out),
 	    "   1 bound        -> 3   "
 	    "call_builtin gt (L1, 1) -> L2, not false\n"));
 	rego_query_free(query);
 	buf_fini(&out);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(both_interpreters_agree),
-		cmocka_unit_test(both_interpreters_list_conflicting_values),
-		cmocka_unit_test(rule_index_finds_all_matching_rules),
-		cmocka_unit_test(key_index_selects_rules_by_present_keys),
-		cmocka_unit_test(loop_iterations_consume_fuel),
-		cmocka_unit_test(float_fast_path_matches_exact_arithmetic),
-		cmocka_unit_test(inlined_rules_honor_with_and_depth_limit),
-		cmocka_unit_test(error_in_inlinable_rule_is_reported_once),
-		cmocka_unit_test(code_prints_as_text),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,12 +1,7 @@
 /* Tests which rules compile to leaf rules, and when those bail out to the
  * bytecode. The differential tests in tests/rego check their results. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-
-#include <cmocka.h>
-
 #include "rego/rego.h"
+#include "unit/harness.h"
 
 enum { SOME_MEMORY = 4 << 20, LITTLE_MEMORY = 64 << 10 };
 
@@ -81,8 +76,7 @@ listing(struct fixture *t)
 	return found != NULL ? found + strlen("\nleaf\n") : NULL;
 }
 
-static void
-slots_and_constants_are_operands(void **state)
+TEST(slots_and_constants_are_operands)
 {
 	struct fixture *t = fixture_new("default p := false\n"
 	    "p if { input.user.role in {\"a\", \"b\"}; not busy }\n"
@@ -94,19 +88,16 @@ slots_and_constants_are_operands(void **state)
 			   "   4 return       -> 5   false\n"
 			   "   5 end\n";
 
-	UNUSED(state);
 	assert_memory_equal(listing(t), want, strlen(want));
 	fixture_free(t);
 }
 
-static void
-loops_calls_and_data_are_not_leaf(void **state)
+TEST(loops_calls_and_data_are_not_leaf)
 {
 	static const char *const rules[] = { "p if input.a[_] == 1", "p := upper(input.a)",
 		"p if data.a == input.a", "p if input.a with input as {}", "p := input",
 		"p contains input.a" };
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(rules); i++) {
 		struct fixture *t = fixture_new(rules[i]);
 
@@ -115,13 +106,11 @@ loops_calls_and_data_are_not_leaf(void **state)
 	}
 }
 
-static void
-errors_bail_out_to_bytecode(void **state)
+TEST(errors_bail_out_to_bytecode)
 {
 	struct fixture *t =
 	    fixture_new("p := input.a / input.b\np := 1 if input.one");
 
-	UNUSED(state);
 	assert_non_null(listing(t));
 	read_input(t, "{\"a\": 1, \"b\": 0}");
 	assert_string_equal(evaluate(t), "");
@@ -136,33 +125,28 @@ errors_bail_out_to_bytecode(void **state)
 
 /* The whole user object is projected, so the decoder leaves the slot of its
  * name unfilled. */
-static void
-unfilled_slot_is_not_a_missing_member(void **state)
+TEST(unfilled_slot_is_not_a_missing_member)
 {
 	struct fixture *t = fixture_new(
 	    "default p := 0\np := input.user if input.user.name == \"a\"");
 
-	UNUSED(state);
 	assert_non_null(listing(t));
 	read_input(t, "{\"user\": {\"name\": \"a\"}}");
 	assert_string_equal(evaluate(t), "{\"name\": \"a\"}");
 	fixture_free(t);
 }
 
-static void
-slots_are_not_read_where_the_input_is_replaced(void **state)
+TEST(slots_are_not_read_where_the_input_is_replaced)
 {
 	struct fixture *t = fixture_new(
 	    "p := [q, x, q] if x := q with input.a as 2\nq := input.a");
 
-	UNUSED(state);
 	read_input(t, "{\"a\": 1}");
 	assert_string_equal(evaluate(t), "[1, 2, 1]");
 	fixture_free(t);
 }
 
-static void
-limits_hold_as_for_any_rule(void **state)
+TEST(limits_hold_as_for_any_rule)
 {
 	struct fixture *t = fixture_new("p := [input.a, q]\nq := input.a");
 	struct value *zeros = arena_alloc(t->arena, SOME_MEMORY);
@@ -170,7 +154,6 @@ limits_hold_as_for_any_rule(void **state)
 	atomic_bool cancel = true;
 	uint64_t fuel[2] = { 0 };
 
-	UNUSED(state);
 	t->eval.input = value_object_sorted(&pair, 1);
 	for (int fast = 0; fast < 2; fast++) {
 		t->eval.plain = !fast;
@@ -195,13 +178,11 @@ limits_hold_as_for_any_rule(void **state)
 	fixture_free(t);
 }
 
-static void
-paths_without_a_slot_are_read(void **state)
+TEST(paths_without_a_slot_are_read)
 {
 	struct buf rules = { 0 };
 	struct fixture *t;
 
-	UNUSED(state);
 	for (int i = 0; i < 2 * VALUE_SLOTS; i++)
 		buf_printf(&rules, "a%d := input.k%d\n", i, i);
 	buf_add_c(&rules, "p := [input.k1, input.last.one]");
@@ -211,20 +192,4 @@ paths_without_a_slot_are_read(void **state)
 	assert_string_equal(evaluate(t), "[1, 2]");
 	fixture_free(t);
 	buf_fini(&rules);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(slots_and_constants_are_operands),
-		cmocka_unit_test(loops_calls_and_data_are_not_leaf),
-		cmocka_unit_test(errors_bail_out_to_bytecode),
-		cmocka_unit_test(unfilled_slot_is_not_a_missing_member),
-		cmocka_unit_test(slots_are_not_read_where_the_input_is_replaced),
-		cmocka_unit_test(limits_hold_as_for_any_rule),
-		cmocka_unit_test(paths_without_a_slot_are_read),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

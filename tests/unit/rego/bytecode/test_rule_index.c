@@ -1,13 +1,8 @@
 /* Differential test of rule indexing: evaluates random rule tables with the
  * index and with the IR interpreter, which tries every rule. */
-#include <stdarg.h>
-#include <stddef.h>
-#include <setjmp.h>
-#include <stdint.h>
-#include <cmocka.h>
-
 #include "rego/bytecode/rule_index.h"
 #include "rego/rego.h"
+#include "unit/harness.h"
 
 enum { TABLES = 500, MULTI_KEY_POLICIES = 60, RULES_MAX = 24, INPUTS = 60 };
 
@@ -119,8 +114,7 @@ evaluate(struct arena *arena, const struct rego_query *query,
 	    "";
 }
 
-static void
-indexed_rules_match_ir_interpreter(void **state)
+TEST(indexed_rules_match_ir_interpreter)
 {
 	static const char *const inputs[] = { "{\"x\": #, \"other\": true}",
 		"{\"x\": #}", "{\"x\": [#]}", "{}", "{\"x\": \"$\"}",
@@ -130,7 +124,6 @@ indexed_rules_match_ir_interpreter(void **state)
 	struct generator w = { 0 };
 	int answers = 0;
 
-	UNUSED(state);
 	rng_seed(&w.rng, 1);
 	for (int i = 0; i < TABLES; i++, arena_reset(arena)) {
 		struct rego_query *query = draw_table(&w, arena, i % 2);
@@ -204,8 +197,7 @@ draw_value(struct generator *w, const char *pattern, struct arena *arena)
 	return v;
 }
 
-static void
-multi_key_index_keeps_all_matching_rules(void **state)
+TEST(multi_key_index_keeps_all_matching_rules)
 {
 	static const char *const inputs[] = {
 		"{\"d\": #, \"a\": #, \"b\": {\"c\": #}, \"f\": \"$$\"}",
@@ -215,7 +207,6 @@ multi_key_index_keeps_all_matching_rules(void **state)
 	struct generator w = { 0 };
 	int answers = 0;
 
-	UNUSED(state);
 	rng_seed(&w.rng, 1);
 	for (int i = 0; i < MULTI_KEY_POLICIES; i++, arena_reset(arena)) {
 		struct rego_query *query;
@@ -241,15 +232,13 @@ multi_key_index_keeps_all_matching_rules(void **state)
 }
 
 /* Each single document leaves 400 candidates, which would exceed the fuel. */
-static void
-multi_key_index_runs_few_rules(void **state)
+TEST(multi_key_index_runs_few_rules)
 {
 	struct arena *arena = arena_new();
 	struct generator w = { 0 };
 	struct rego_eval eval = { .limits = { .fuel = 40 } };
 	struct rego_query *query;
 
-	UNUSED(state);
 	buf_add_c(&w.text, "package p\n");
 	for (int i = 0; i < 20 * 20 * 20; i++)
 		buf_printf(&w.text, "q := %d if { input.a == %d; input.b == %d; input.c == %d }\n",
@@ -262,15 +251,13 @@ multi_key_index_runs_few_rules(void **state)
 	arena_free(arena);
 }
 
-static void
-glob_index_runs_few_rules(void **state)
+TEST(glob_index_runs_few_rules)
 {
 	struct arena *arena = arena_new();
 	struct generator w = { 0 };
 	struct rego_eval eval = { .limits = { .fuel = 100 } };
 	struct rego_query *query;
 
-	UNUSED(state);
 	buf_add_c(&w.text, "package p\n");
 	for (int i = 0; i < 500; i++)
 		buf_printf(&w.text, "q := %d if glob.match(\"/t%d/*/x\", [\"/\"], input.a)\n", i, i);
@@ -280,17 +267,4 @@ glob_index_runs_few_rules(void **state)
 	rego_query_free(query);
 	buf_fini(&w.text);
 	arena_free(arena);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(indexed_rules_match_ir_interpreter),
-		cmocka_unit_test(multi_key_index_keeps_all_matching_rules),
-		cmocka_unit_test(multi_key_index_runs_few_rules),
-		cmocka_unit_test(glob_index_runs_few_rules),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,16 +1,10 @@
 /* Tests the parsing of METADATA annotations: their fields, their scopes and
  * their errors. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "rego/syntax/annotations.h"
 #include "rego/syntax/ast_compare.h"
 #include "rego/syntax/parse.h"
 #include "rego/syntax/ast_dump.h"
+#include "unit/harness.h"
 
 static struct ast_module *
 parsed(struct arena *arena, const char *text, struct rego_errors *errors)
@@ -44,12 +38,10 @@ last_rule(struct arena *arena, const char *text)
 	return copy;
 }
 
-static void
-rule_has_rule_and_document_annotations(void **state)
+TEST(rule_has_rule_and_document_annotations)
 {
 	struct arena *arena = arena_new();
 
-	UNUSED(state);
 	assert_string_equal(last_rule(arena,
 	    "package t\n"
 	    "# METADATA\n# scope: document\n# title: all\n"
@@ -64,12 +56,10 @@ rule_has_rule_and_document_annotations(void **state)
 	arena_free(arena);
 }
 
-static void
-every_field_is_read(void **state)
+TEST(every_field_is_read)
 {
 	struct arena *arena = arena_new();
 
-	UNUSED(state);
 	assert_string_equal(last_rule(arena,
 	    "package t\n"
 	    "# METADATA\n"
@@ -100,12 +90,10 @@ every_field_is_read(void **state)
 
 /* As in YAML data, explicit keys override merged ones, and earlier merges
  * override later ones. */
-static void
-mappings_are_merged(void **state)
+TEST(mappings_are_merged)
 {
 	struct arena *arena = arena_new();
 
-	UNUSED(state);
 	assert_string_equal(last_rule(arena,
 	    "package t\n"
 	    "# METADATA\n"
@@ -158,10 +146,8 @@ static const struct {
 	    "scope 'rule'" },
 };
 
-static void
-errors_have_location_and_message(void **state)
+TEST(errors_have_location_and_message)
 {
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(mistakes); i++) {
 		struct arena *arena = arena_new();
 		struct rego_errors errors;
@@ -175,15 +161,26 @@ errors_have_location_and_message(void **state)
 	}
 }
 
+TEST(nul_byte_is_not_reported_as_yaml_error)
+{
+	const struct str text = STR("# METADATA\n# title: a\0b\npackage t\n");
+	struct rego_errors errors = { .arena = arena_new() };
+	struct ast_module *module;
+
+	assert_int_equal(parse_annotated(errors.arena, "t.rego", text, REGO_V1,
+	    &module, &errors), ERR_SYNTAX);
+	for (size_t i = 0; i < errors.list.n; i++)
+		assert_null(strstr(errors.list.items[i].text, "yaml"));
+	arena_free(errors.arena);
+}
+
 /* The aliases would expand to about 4^20 strings (a billion laughs attack). */
-static void
-excessive_aliasing_is_rejected(void **state)
+TEST(excessive_aliasing_is_rejected)
 {
 	struct arena *arena = arena_new();
 	struct rego_errors errors;
 	struct buf text = { 0 };
 
-	UNUSED(state);
 	buf_add_c(&text, "# METADATA\n# custom:\n#  a0: &a0 [x]\n");
 	for (int i = 1; i < 20; i++)
 		buf_printf(&text, "#  a%d: &a%d [*a%d, *a%d, *a%d, *a%d]\n", i,
@@ -197,8 +194,7 @@ excessive_aliasing_is_rejected(void **state)
 	arena_free(arena);
 }
 
-static void
-ast_sets_are_sorted(void **state)
+TEST(ast_sets_are_sorted)
 {
 	struct arena *arena = arena_new();
 	const struct ast_dump_options options = { .no_comments = true };
@@ -207,7 +203,6 @@ ast_sets_are_sorted(void **state)
 	    "package t\np := {\"b\", [1], 1.0, x, 1}", &errors);
 	struct buf out = { 0 };
 
-	UNUSED(state);
 	ast_sort_module(arena, module);
 	assert_true(ast_dump_json(module, &options, &out));
 	assert_non_null(strstr(buf_cstr(&out),
@@ -219,35 +214,4 @@ ast_sets_are_sorted(void **state)
 	    "[{\"type\":\"number\",\"value\":1}]}]}"));
 	buf_fini(&out);
 	arena_free(arena);
-}
-
-static void
-nul_byte_is_not_reported_as_yaml_error(void **state)
-{
-	const struct str text = STR("# METADATA\n# title: a\0b\npackage t\n");
-	struct rego_errors errors = { .arena = arena_new() };
-	struct ast_module *module;
-
-	UNUSED(state);
-	assert_int_equal(parse_annotated(errors.arena, "t.rego", text, REGO_V1,
-	    &module, &errors), ERR_SYNTAX);
-	for (size_t i = 0; i < errors.list.n; i++)
-		assert_null(strstr(errors.list.items[i].text, "yaml"));
-	arena_free(errors.arena);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(rule_has_rule_and_document_annotations),
-		cmocka_unit_test(every_field_is_read),
-		cmocka_unit_test(mappings_are_merged),
-		cmocka_unit_test(errors_have_location_and_message),
-		cmocka_unit_test(nul_byte_is_not_reported_as_yaml_error),
-		cmocka_unit_test(excessive_aliasing_is_rejected),
-		cmocka_unit_test(ast_sets_are_sorted),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,17 +1,13 @@
 /* Tests the Rego compiler: rewrites, errors, safety reordering, the rule tree
  * and queries. */
-#include <stdarg.h>
-#include <stddef.h>
-#include <setjmp.h>
-#include <stdint.h>
 #include <sys/resource.h>
 #include <time.h>
-#include <cmocka.h>
 
 #include "rego/compile/compile.h"
 #include "rego/compile/var_set.h"
 #include "rego/syntax/parse.h"
 #include "rego/syntax/print.h"
+#include "unit/harness.h"
 
 /* A module and its expected output: the compiled rules, or one "row:col: code:
  * text" line per error. */
@@ -82,10 +78,8 @@ static const struct example rewrites[] = {
 #undef X
 };
 
-static void
-modules_are_rewritten_to_normal_form(void **state)
+TEST(modules_are_rewritten_to_normal_form)
 {
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(rewrites); i++)
 		check(&rewrites[i]);
 }
@@ -96,19 +90,15 @@ static const struct example mistakes[] = {
 #undef X
 };
 
-static void
-compile_errors_match_opa(void **state)
+TEST(compile_errors_match_opa)
 {
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(mistakes); i++)
 		check(&mistakes[i]);
 }
 
 /* The first pass places d and then e. The second places b, and the third a. */
-static void
-bodies_are_reordered_pass_by_pass(void **state)
+TEST(bodies_are_reordered_pass_by_pass)
 {
-	UNUSED(state);
 	check(&(struct example){
 	    "p if { a = b; b = d; c = b; d = 1; e = d; f = a }",
 	    "p = true if { d = 1; e = d; b = d; c = b; a = b; f = a }\n", "" });
@@ -116,8 +106,7 @@ bodies_are_reordered_pass_by_pass(void **state)
 
 /* Each pass places one expression. tests/bench/instruction_count.c checks that
  * the cost is not quadratic. */
-static void
-reversed_long_body_is_reordered(void **state)
+TEST(reversed_long_body_is_reordered)
 {
 	enum { N = 9800 };
 	struct arena *arena = arena_new();
@@ -125,7 +114,6 @@ reversed_long_body_is_reordered(void **state)
 	const struct compiled *compiled;
 	struct buf text = { 0 };
 
-	UNUSED(state);
 	buf_add_c(&text, "package t\np if {\n");
 	for (int k = N - 1; k > 0; k--)
 		buf_printf(&text, "a%d = a%d\n", k, k - 1);
@@ -140,8 +128,7 @@ reversed_long_body_is_reordered(void **state)
 }
 
 /* The first expression is retried after each of the others. */
-static void
-many_retries_use_little_memory(void **state)
+TEST(many_retries_use_little_memory)
 {
 	enum { N = 2000, KB_MAX = 100 << 10 };
 	struct arena *arena = arena_new();
@@ -149,7 +136,6 @@ many_retries_use_little_memory(void **state)
 	struct rusage before, after;
 	struct buf text = { 0 };
 
-	UNUSED(state);
 	buf_add_c(&text, "package t\np if {\ncount([");
 	for (int i = 0; i < N; i++)
 		buf_printf(&text, "a%d, ", i);
@@ -167,13 +153,11 @@ many_retries_use_little_memory(void **state)
 	arena_free(arena);
 }
 
-static void
-errors_stop_at_the_limit(void **state)
+TEST(errors_stop_at_the_limit)
 {
 	struct arena *arena = arena_new();
 	struct rego_errors errors = { .arena = arena, .limit = 3 };
 
-	UNUSED(state);
 	assert_null(compile_text(arena, "package t\np if { a; b; c; d; e }\n",
 	    "", &errors));
 	assert_int_equal(errors.list.n, 4);
@@ -184,15 +168,13 @@ errors_stop_at_the_limit(void **state)
 }
 
 /* A module in another Rego version has an error in every rule. */
-static void
-all_syntax_errors_are_reported(void **state)
+TEST(all_syntax_errors_are_reported)
 {
 	struct arena *arena = arena_new();
 	struct rego_errors errors = { .arena = arena, .limit = 3 };
 	struct rego_errors few = { .arena = arena, .parse_limit = 4 };
 	struct buf text = { 0 };
 
-	UNUSED(state);
 	buf_add_c(&text, "package t\n");
 	for (unsigned i = 0; i < 20; i++)
 		buf_printf(&text, "p%u { true }\n", i);
@@ -217,8 +199,7 @@ parse_ref(struct arena *arena, const char *text)
 	return term;
 }
 
-static void
-the_rule_tree_is_ordered_and_found_by_ref(void **state)
+TEST(the_rule_tree_is_ordered_and_found_by_ref)
 {
 	struct arena *arena = arena_new();
 	struct rego_errors errors = { .arena = arena };
@@ -228,7 +209,6 @@ the_rule_tree_is_ordered_and_found_by_ref(void **state)
 	const struct rule_node *node;
 	size_t used;
 
-	UNUSED(state);
 	assert_non_null(compiled);
 	node = compiled_find(compiled, parse_ref(arena, "data.t.u"));
 	assert_non_null(node);
@@ -244,8 +224,7 @@ the_rule_tree_is_ordered_and_found_by_ref(void **state)
 	arena_free(arena);
 }
 
-static void
-rules_resolve_across_modules(void **state)
+TEST(rules_resolve_across_modules)
 {
 	struct arena *arena = arena_new();
 	struct rego_errors errors = { .arena = arena };
@@ -254,7 +233,6 @@ rules_resolve_across_modules(void **state)
 	struct compiled *compiled;
 	struct buf out = { 0 };
 
-	UNUSED(state);
 	assert_int_equal(parse_module(arena, "b.rego",
 	    STR("package b\np := q\n"), REGO_V1, &modules[0], &errors), OK);
 	assert_int_equal(parse_module(arena, "a.rego",
@@ -299,10 +277,8 @@ assert_query(const char *text, const char *want)
 	arena_free(arena);
 }
 
-static void
-queries_capture_expression_values(void **state)
+TEST(queries_capture_expression_values)
 {
-	UNUSED(state);
 	assert_query("data.t.p", "data.t.p = _ [$term1]");
 	assert_query("1 + 2", "plus(1, 2, _) [$term1]");
 	assert_query("x := data.t.f(1); y = x",
@@ -310,10 +286,8 @@ queries_capture_expression_values(void **state)
 	    "y = __localq0__ x=__localq0__ y=y [] []");
 }
 
-static void
-invalid_queries_report_errors(void **state)
+TEST(invalid_queries_report_errors)
 {
-	UNUSED(state);
 	assert_query("x > 1",
 	    "1:1: rego_unsafe_var_error: var x is unsafe\n"
 	    "1:1: rego_unsafe_var_error: var _ is unsafe\n");
@@ -322,13 +296,11 @@ invalid_queries_report_errors(void **state)
 }
 
 /* Checks every size, since small and large sets use different lookups. */
-static void
-var_sets_keep_order_and_copy_independently(void **state)
+TEST(var_sets_keep_order_and_copy_independently)
 {
 	struct arena *arena = arena_new();
 	struct var_set set = { 0 };
 
-	UNUSED(state);
 	for (unsigned n = 0; n < 300; n++) {
 		struct str name = ast_numbered_name(arena, STR("v"), n,
 		    STR("_same_end"));
@@ -347,25 +319,4 @@ var_sets_keep_order_and_copy_independently(void **state)
 			    &set.entries[i]);
 	}
 	arena_free(arena);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(modules_are_rewritten_to_normal_form),
-		cmocka_unit_test(compile_errors_match_opa),
-		cmocka_unit_test(bodies_are_reordered_pass_by_pass),
-		cmocka_unit_test(reversed_long_body_is_reordered),
-		cmocka_unit_test(many_retries_use_little_memory),
-		cmocka_unit_test(errors_stop_at_the_limit),
-		cmocka_unit_test(all_syntax_errors_are_reported),
-		cmocka_unit_test(the_rule_tree_is_ordered_and_found_by_ref),
-		cmocka_unit_test(rules_resolve_across_modules),
-		cmocka_unit_test(queries_capture_expression_values),
-		cmocka_unit_test(invalid_queries_report_errors),
-		cmocka_unit_test(var_sets_keep_order_and_copy_independently),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

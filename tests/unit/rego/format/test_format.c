@@ -1,15 +1,9 @@
 /* Tests the formatter's layout, limits and errors, and that it preserves
  * meaning. tests/rego/format_conformance runs OPA's own cases. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "rego/format/format.h"
 #include "rego/format/writer.h"
 #include "rego/syntax/parse.h"
+#include "unit/harness.h"
 
 /* Returns the formatted text or the errors, allocated in the arena. */
 static struct str
@@ -102,10 +96,8 @@ static const struct {
 	    "variable name" },
 };
 
-static void
-examples_format_as_expected(void **state)
+TEST(examples_format_as_expected)
 {
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		struct arena *arena = arena_new();
 		struct str got = formatted(arena, cases[i].text,
@@ -116,10 +108,8 @@ examples_format_as_expected(void **state)
 	}
 }
 
-static void
-formatting_is_idempotent(void **state)
+TEST(formatting_is_idempotent)
 {
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		struct arena *arena = arena_new();
 		struct str got = str_from_c(cases[i].want);
@@ -133,14 +123,12 @@ formatting_is_idempotent(void **state)
 }
 
 /* A thousand operands, else branches and comments exhaust neither stack nor time. */
-static void
-long_sources_are_formatted(void **state)
+TEST(long_sources_are_formatted)
 {
 	struct arena *arena = arena_new();
 	struct buf text = { 0 };
 	struct str got;
 
-	UNUSED(state);
 	buf_add_c(&text, "package t\n\np := 0 if b");
 	for (int i = 0; i < 1000; i++)
 		buf_printf(&text, "\n\nelse := %d if a%s", i,
@@ -201,13 +189,11 @@ static const char *const contexts[] = {
 
 /* format_source() compares its output with its input, so formatting must
  * succeed and be idempotent. */
-static void
-random_terms_keep_necessary_parentheses(void **state)
+TEST(random_terms_keep_necessary_parentheses)
 {
 	size_t invalid = 0; /* invalid Rego, such as {"k": 1} or x */
 	struct rng rng;
 
-	UNUSED(state);
 	rng_seed(&rng, 1);
 	for (size_t i = 0; i < 20000; i++) {
 		struct arena *arena = arena_new();
@@ -256,13 +242,11 @@ static const struct {
 	{ "import data.a\np if a", "import data.b as a\np if a", false },
 };
 
-static void
-changed_meaning_is_detected(void **state)
+TEST(changed_meaning_is_detected)
 {
 	const struct format_options options = { REGO_V1, REGO_V1, false, false,
 		NULL };
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(equivalence_cases); i++) {
 		struct arena *arena = arena_new();
 		struct rego_errors errors = { .arena = arena };
@@ -280,18 +264,4 @@ changed_meaning_is_detected(void **state)
 			fail_msg("%s", equivalence_cases[i].formatted);
 		arena_free(arena);
 	}
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(examples_format_as_expected),
-		cmocka_unit_test(formatting_is_idempotent),
-		cmocka_unit_test(long_sources_are_formatted),
-		cmocka_unit_test(random_terms_keep_necessary_parentheses),
-		cmocka_unit_test(changed_meaning_is_detected),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,13 +1,7 @@
 /* Tests partial evaluation: residual queries, support modules and rule optimization. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "rego/compile/var_set.h"
 #include "rego/tool.h"
+#include "unit/harness.h"
 
 struct fixture {
 	struct arena *arena;
@@ -43,6 +37,8 @@ tear_down(void **state)
 	mem_free(f);
 	return 0;
 }
+
+TEST_FIXTURE(set_up, tear_down);
 
 static struct value
 json(struct fixture *f, const char *text)
@@ -83,8 +79,7 @@ assert_rules(struct fixture *f, const char *rules, const char *want)
 	    arena_printf(f->arena, "package t\n%s", want));
 }
 
-static void
-data_only_expressions_are_folded(void **state)
+TEST(data_only_expressions_are_folded)
 {
 	struct fixture *f = *state;
 
@@ -96,8 +91,7 @@ data_only_expressions_are_folded(void **state)
 	    "p if \"ann\" = input.n\n\np if \"bob\" = input.n");
 }
 
-static void
-varying_expressions_are_kept(void **state)
+TEST(varying_expressions_are_kept)
 {
 	static const char *const rules[] = {
 		"p := time.now_ns()", "p if input.x",
@@ -116,8 +110,7 @@ varying_expressions_are_kept(void **state)
 	assert_rules(f, "p := data.l", "p := data.l");
 }
 
-static void
-rule_is_kept_above_body_limit(void **state)
+TEST(rule_is_kept_above_body_limit)
 {
 	struct fixture *f = *state;
 	struct buf list = { 0 };
@@ -134,8 +127,7 @@ rule_is_kept_above_body_limit(void **state)
 	    "p if 0 = input.x");
 }
 
-static void
-an_edit_that_does_not_compile_is_left_out(void **state)
+TEST(an_edit_that_does_not_compile_is_left_out)
 {
 	struct fixture *f = *state;
 
@@ -145,8 +137,7 @@ an_edit_that_does_not_compile_is_left_out(void **state)
 	    "p := input.x + data.s\n\nq := plus(input.x, 1)");
 }
 
-static void
-an_entry_point_is_needed(void **state)
+TEST(an_entry_point_is_needed)
 {
 	struct fixture *f = *state;
 	struct rego_source source = { .file = "t.rego",
@@ -227,8 +218,7 @@ assert_residual(struct fixture *f, const char *rules, const char *query,
 	buf_fini(&out);
 }
 
-static void
-residual_is_conditions_on_unknowns(void **state)
+TEST(residual_is_conditions_on_unknowns)
 {
 	struct fixture *f = *state;
 	const char *rules = "default p := false\n"
@@ -247,8 +237,7 @@ residual_is_conditions_on_unknowns(void **state)
 	    "y = input.y\nx = 1");
 }
 
-static void
-with_target_is_known_outside_its_scope(void **state)
+TEST(with_target_is_known_outside_its_scope)
 {
 	struct fixture *f = *state;
 	const char *rules = "p if input.u == 1\nq if p with input.u as 2\n"
@@ -269,8 +258,7 @@ with_target_is_known_outside_its_scope(void **state)
 	    "data.partial.t.p with data.n as 2\npackage partial.t\np if input.a = data.n");
 }
 
-static void
-copy_propagation_preserves_meaning(void **state)
+TEST(copy_propagation_preserves_meaning)
 {
 	struct fixture *f = *state;
 
@@ -289,8 +277,7 @@ copy_propagation_preserves_meaning(void **state)
 	    "p if {\n\tinput.n > 0;\n\t-5 < input.t\n}");
 }
 
-static void
-known_data_is_enumerated_for_unknown_key(void **state)
+TEST(known_data_is_enumerated_for_unknown_key)
 {
 	struct fixture *f = *state;
 
@@ -304,8 +291,7 @@ known_data_is_enumerated_for_unknown_key(void **state)
 	    "not data.partial.__nothing__]");
 }
 
-static void
-collections_are_decomposed(void **state)
+TEST(collections_are_decomposed)
 {
 	struct fixture *f = *state;
 
@@ -320,8 +306,7 @@ collections_are_decomposed(void **state)
 	    "input.a = 1\ni = 0");
 }
 
-static void
-all_rule_kinds_are_inlined(void **state)
+TEST(all_rule_kinds_are_inlined)
 {
 	struct fixture *f = *state;
 
@@ -337,8 +322,7 @@ all_rule_kinds_are_inlined(void **state)
 	    "input.a\nx = \"a\" | input.b\nx = \"b\"");
 }
 
-static void
-negation_is_distributed(void **state)
+TEST(negation_is_distributed)
 {
 	struct fixture *f = *state;
 
@@ -359,8 +343,7 @@ negation_is_distributed(void **state)
 	    "input.a > 1 | input.b\ninput.c");
 }
 
-static void
-every_is_unrolled_over_known_domain(void **state)
+TEST(every_is_unrolled_over_known_domain)
 {
 	struct fixture *f = *state;
 
@@ -376,8 +359,7 @@ every_is_unrolled_over_known_domain(void **state)
 	    "");
 }
 
-static void
-whole_rule_use_generates_support_module(void **state)
+TEST(whole_rule_use_generates_support_module)
 {
 	struct fixture *f = *state;
 
@@ -399,8 +381,7 @@ whole_rule_use_generates_support_module(void **state)
 	    "p[_a] if _a = input.l[_b]\np[\"a\"] if input.a");
 }
 
-static void
-inlining_can_be_disabled(void **state)
+TEST(inlining_can_be_disabled)
 {
 	static const char *const n = "data.n";
 	struct fixture *f = *state;
@@ -414,8 +395,7 @@ inlining_can_be_disabled(void **state)
 	assert_residual(f, rules, "data.t.p", "input.a > data.n");
 }
 
-static void
-known_input_is_attached_if_not_substitutable(void **state)
+TEST(known_input_is_attached_if_not_substitutable)
 {
 	struct fixture *f = *state;
 
@@ -430,8 +410,7 @@ known_input_is_attached_if_not_substitutable(void **state)
 	    "p := 1 if {\n\tdata.late.x\n\tnot input.u\n}");
 }
 
-static void
-residual_passes_type_checking(void **state)
+TEST(residual_passes_type_checking)
 {
 	struct fixture *f = *state;
 
@@ -445,8 +424,7 @@ residual_passes_type_checking(void **state)
 	    "[1 | _a = input.b; startswith(_a, object.get({\"\": 7}, \"\", null))]");
 }
 
-static void
-rules_do_not_shadow_inlined_builtins(void **state)
+TEST(rules_do_not_shadow_inlined_builtins)
 {
 	static const struct rego_options options;
 	struct fixture *f = *state;
@@ -464,8 +442,7 @@ rules_do_not_shadow_inlined_builtins(void **state)
 	    "default t[\"max\"] := 0\nt[\"max\"] := input.a");
 }
 
-static void
-error_in_known_expression_is_returned(void **state)
+TEST(error_in_known_expression_is_returned)
 {
 	struct fixture *f = *state;
 	struct tool_residual rest;
@@ -496,8 +473,7 @@ lines(struct fixture *f, const char *before, const char *format, int n,
 	return ret;
 }
 
-static void
-exponential_growth_is_bounded(void **state)
+TEST(exponential_growth_is_bounded)
 {
 	struct fixture *f = *state;
 	struct tool_residual rest;
@@ -523,8 +499,7 @@ exponential_growth_is_bounded(void **state)
 	    ERR_LIMIT);
 }
 
-static void
-level_2_inlines_conflict_free_rules(void **state)
+TEST(level_2_inlines_conflict_free_rules)
 {
 	struct fixture *f = *state;
 
@@ -534,35 +509,4 @@ level_2_inlines_conflict_free_rules(void **state)
 	assert_rules(f, "p if q\nq if input.a", "p if input.a\nq if input.a");
 	assert_rules(f, "p if q\nq := 1 if input.a\nq := 2 if input.b",
 	    "p if q\nq := 1 if input.a\nq := 2 if input.b");
-}
-
-int
-main(void)
-{
-#define T(test) cmocka_unit_test_setup_teardown(test, set_up, tear_down)
-	const struct CMUnitTest tests[] = {
-		T(data_only_expressions_are_folded),
-		T(varying_expressions_are_kept),
-		T(rule_is_kept_above_body_limit),
-		T(an_edit_that_does_not_compile_is_left_out),
-		T(an_entry_point_is_needed),
-		T(residual_is_conditions_on_unknowns),
-		T(with_target_is_known_outside_its_scope),
-		T(copy_propagation_preserves_meaning),
-		T(known_data_is_enumerated_for_unknown_key),
-		T(collections_are_decomposed),
-		T(all_rule_kinds_are_inlined),
-		T(negation_is_distributed),
-		T(every_is_unrolled_over_known_domain),
-		T(whole_rule_use_generates_support_module),
-		T(inlining_can_be_disabled),
-		T(known_input_is_attached_if_not_substitutable),
-		T(residual_passes_type_checking),
-		T(rules_do_not_shadow_inlined_builtins),
-		T(error_in_known_expression_is_returned),
-		T(exponential_growth_is_bounded),
-		T(level_2_inlines_conflict_free_rules),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

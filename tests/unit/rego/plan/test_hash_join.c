@@ -1,13 +1,7 @@
 /* Tests hash joins: grouping and joining take linear fuel, and give the same
  * results as a traced policy, which tries all rows. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "rego/rego.h"
+#include "unit/harness.h"
 
 /* Returns `n` rows with two tags each. Each key occurs eight times. */
 static struct value
@@ -111,12 +105,10 @@ static const char *const linear[] = {
 	"p := [b.v | k := data.rows[_].k; b := array.reverse(data.rows)[_]; b.k == k]",
 };
 
-static void
-grouping_and_joining_use_linear_fuel(void **state)
+TEST(grouping_and_joining_use_linear_fuel)
 {
 	enum { FEW = 200, MANY = 8 * FEW };
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(linear); i++) {
 		struct buf out = { 0 }, all = { 0 };
 		uint64_t few = measure_fuel(linear[i], FEW, DEFAULT_MODE, true,
@@ -183,10 +175,8 @@ static const char *const edge_cases[] = {
 	"input.k as k]\nfound := [v | some v; data.rows[v].k == input.k]",
 };
 
-static void
-join_results_match_full_scan(void **state)
+TEST(join_results_match_full_scan)
 {
-	UNUSED(state);
 	for (size_t i = 0; i < 2 * ARRAY_LEN(edge_cases); i++) {
 		struct buf out = { 0 }, all = { 0 };
 
@@ -207,8 +197,7 @@ join_results_match_full_scan(void **state)
 /* `key` simulates a value that depends on the input. */
 #define KEY "key := \"k7\" if not input\n"
 
-static void
-precomputed_rules_use_no_fuel(void **state)
+TEST(precomputed_rules_use_no_fuel)
 {
 	static const struct {
 		const char *rules;
@@ -235,7 +224,6 @@ precomputed_rules_use_no_fuel(void **state)
 	};
 	enum { ROWS = 8000 };
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		struct buf out = { 0 }, all = { 0 };
 		uint64_t steps = measure_fuel(cases[i].rules, ROWS, PRECOMPUTED,
@@ -250,17 +238,4 @@ precomputed_rules_use_no_fuel(void **state)
 		buf_fini(&out);
 		buf_fini(&all);
 	}
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(
-		    grouping_and_joining_use_linear_fuel),
-		cmocka_unit_test(join_results_match_full_scan),
-		cmocka_unit_test(precomputed_rules_use_no_fuel),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,12 +1,7 @@
 /* Tests input projection: which parts of the input a query reads, and that
  * those parts give the same result as the whole input. */
-#include <stdarg.h>
-#include <stddef.h>
-#include <setjmp.h>
-#include <stdint.h>
-#include <cmocka.h>
-
 #include "rego/rego.h"
+#include "unit/harness.h"
 
 enum { POLICIES = 1500, INPUTS = 12, RULES = 4, INPUT_DEPTH = 4 };
 
@@ -63,8 +58,7 @@ expect(const char *rules, bool trace, const char *expected)
 	arena_free(arena);
 }
 
-static void
-projection_contains_exactly_the_read_paths(void **state)
+TEST(projection_contains_exactly_the_read_paths)
 {
 	static const char *const cases[][2] = {
 		{ "q := 1", "{}" },
@@ -93,22 +87,19 @@ projection_contains_exactly_the_read_paths(void **state)
 		{ "f(x) := x.b\nq if f(input.a) with f as json.marshal", "" },
 	};
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++)
 		expect(cases[i][0], false, cases[i][1]);
 	expect("q := input.a", true, "");
 }
 
 /* In the analysis, the function's result flows back into its argument without end. */
-static void
-cyclic_flow_widens_to_whole_value(void **state)
+TEST(cyclic_flow_widens_to_whole_value)
 {
 	struct arena *arena = arena_new();
 	struct rego_query *query = prepare(arena,
 	    "f(x) := x\nq := [f(f(input.x).a).c, f(f(input.x).b).c]", false);
 	const struct projection *parts = rego_query_input_projection(query, arena);
 
-	UNUSED(state);
 	assert_int_equal(parts->n, 1);
 	assert_in_range(arena_bytes(arena), 1, 1 << 16);
 	rego_query_free(query);
@@ -233,14 +224,12 @@ write_policy(struct generator *w, struct arena *arena)
 	return arena_strdup(arena, buf_cstr(&w->text));
 }
 
-static void
-projected_input_gives_same_result(void **state)
+TEST(projected_input_gives_same_result)
 {
 	struct arena *arena = arena_new();
 	struct generator w = { 0 };
 	int answers = 0;
 
-	UNUSED(state);
 	rng_seed(&w.rng, 1);
 	for (int i = 0; i < POLICIES; i++, arena_reset(arena)) {
 		const char *rules = write_policy(&w, arena);
@@ -267,16 +256,4 @@ projected_input_gives_same_result(void **state)
 	assert_in_range(answers, POLICIES, POLICIES * INPUTS);
 	buf_fini(&w.text);
 	arena_free(arena);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(projection_contains_exactly_the_read_paths),
-		cmocka_unit_test(cyclic_flow_widens_to_whole_value),
-		cmocka_unit_test(projected_input_gives_same_result),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,12 +1,7 @@
 /* Tests the regex engine directly: capture offsets, budgets, limits and linear
  * running time. */
-#include <stdarg.h>
-#include <stddef.h>
-#include <setjmp.h>
-#include <stdint.h>
-#include <cmocka.h>
-
 #include "rego/regex/regex.h"
+#include "unit/harness.h"
 
 struct owner {
 	uint64_t fuel, spent;
@@ -39,6 +34,8 @@ setup_unlimited_budget(void **state)
 	return 0;
 }
 
+TEST_FIXTURE(setup_unlimited_budget, NULL);
+
 static struct regex *
 compiled(const char *pattern)
 {
@@ -61,13 +58,11 @@ search(struct regex *regex, const char *text, size_t from, uint32_t *captures,
 	return found;
 }
 
-static void
-groups_report_offsets_and_names(void **state)
+TEST(groups_report_offsets_and_names)
 {
 	struct regex *regex = compiled("(?P<y>\\d+)-(?<m>\\d+)|(x)");
 	uint32_t captures[8];
 
-	UNUSED(state);
 	assert_int_equal(regex_n_groups(regex), 4);
 	assert_true(str_eq_c(regex_group_name(regex, 1), "y"));
 	assert_true(str_eq_c(regex_group_name(regex, 2), "m"));
@@ -81,13 +76,11 @@ groups_report_offsets_and_names(void **state)
 	regex_free(regex);
 }
 
-static void
-assertions_see_text_before_start_offset(void **state)
+TEST(assertions_see_text_before_start_offset)
 {
 	struct regex *begin = compiled("^b"), *word = compiled("\\bb");
 	uint32_t captures[2];
 
-	UNUSED(state);
 	assert_false(search(begin, "ab", 1, captures, 2));
 	assert_false(search(word, "ab", 1, captures, 2));
 	assert_true(search(word, "a b", 1, captures, 2));
@@ -96,8 +89,7 @@ assertions_see_text_before_start_offset(void **state)
 	regex_free(word);
 }
 
-static void
-iterator_skips_adjacent_empty_matches(void **state)
+TEST(iterator_skips_adjacent_empty_matches)
 {
 	struct regex *regex = compiled("a*");
 	struct regex_iterator walk = { .regex = regex, .text = STR("baac"),
@@ -107,7 +99,6 @@ iterator_skips_adjacent_empty_matches(void **state)
 	bool found;
 	size_t i;
 
-	UNUSED(state);
 	for (i = 0; i < ARRAY_LEN(want); i++) {
 		assert_int_equal(regex_next(&walk, captures, 2, &found), OK);
 		assert_true(found);
@@ -135,14 +126,12 @@ steps(struct regex *regex, size_t n)
 	return owner.spent - before;
 }
 
-static void
-search_time_is_linear(void **state)
+TEST(search_time_is_linear)
 {
 	static const char *const patterns[] = { "(x+x+)+y", "(x|x|x)*y",
 		"(?:x*)*y", "(x?){50}x{50}y" };
 	size_t i;
 
-	UNUSED(state);
 	for (i = 0; i < ARRAY_LEN(patterns); i++) {
 		struct regex *regex = compiled(patterns[i]);
 		uint64_t small = steps(regex, 4096);
@@ -153,14 +142,12 @@ search_time_is_linear(void **state)
 	}
 }
 
-static void
-exhausted_budget_stops_search(void **state)
+TEST(exhausted_budget_stops_search)
 {
 	struct regex *regex = compiled("(a|b)*c");
 	char text[20000];
 	bool found;
 
-	UNUSED(state);
 	memset(text, 'a', sizeof(text));
 	owner.fuel = owner.spent + 1000;
 	assert_int_equal(regex_search(regex, str_from(text, sizeof(text)), 0,
@@ -168,14 +155,12 @@ exhausted_budget_stops_search(void **state)
 	regex_free(regex);
 }
 
-static void
-exhausted_budget_stops_compilation(void **state)
+TEST(exhausted_budget_stops_compilation)
 {
 	static const char pattern[] = "(?:\\pL\\pN){500}";
 	struct regex *regex;
 	struct diag diag = { 0 };
 
-	UNUSED(state);
 	owner.bytes = 4096;
 	assert_int_equal(regex_compile(str_from_c(pattern), &budget, &regex,
 	    &diag), ERR_LIMIT);
@@ -211,10 +196,8 @@ check_limit(const char *head, const char *part, size_t n, const char *tail,
 	buf_fini(&pattern);
 }
 
-static void
-size_limits_match_go(void **state)
+TEST(size_limits_match_go)
 {
-	UNUSED(state);
 	check_limit("(", "a", 999, ")", NULL);
 	check_limit("(", "a", 1000, ")", "expression nests too deeply");
 	check_limit("(?:", "ab", 999, ")*", NULL);
@@ -223,22 +206,4 @@ size_limits_match_go(void **state)
 	check_limit("(xx){1000}", "", 900, "", "expression too large");
 	check_limit("", "(?:(?:x{10}){10}){10}", 1, "", NULL);
 	check_limit("", "(?:(?:x{10}){10}){11}", 1, "", "invalid repeat count");
-}
-
-int
-main(void)
-{
-#define TEST(name) cmocka_unit_test_setup(name, setup_unlimited_budget)
-	const struct CMUnitTest tests[] = {
-		TEST(groups_report_offsets_and_names),
-		TEST(assertions_see_text_before_start_offset),
-		TEST(iterator_skips_adjacent_empty_matches),
-		TEST(search_time_is_linear),
-		TEST(exhausted_budget_stops_search),
-		TEST(exhausted_budget_stops_compilation),
-		TEST(size_limits_match_go),
-	};
-#undef TEST
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,14 +1,8 @@
 /* Tests the Rego parser: accepted modules, syntax error messages and resource
  * limits. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "rego/syntax/parse.h"
 #include "rego/syntax/print.h"
+#include "unit/harness.h"
 
 /* Parses a module and returns its printed form or its errors, allocated in `arena`. */
 static const char *
@@ -91,12 +85,10 @@ static const struct {
 	    "p = true if { 1 in [1] }\n" },
 };
 
-static void
-valid_modules_parse_and_print(void **state)
+TEST(valid_modules_parse_and_print)
 {
 	size_t i;
 
-	UNUSED(state);
 	for (i = 0; i < ARRAY_LEN(modules); i++) {
 		struct arena *arena = arena_new();
 		const char *got = parse_and_print(arena, modules[i].text,
@@ -280,10 +272,8 @@ static const char *const unusual_modules[] = {
 	"package t\nimport data.a as b\np := b\n",
 };
 
-static void
-unusual_valid_modules_parse(void **state)
+TEST(unusual_valid_modules_parse)
 {
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(unusual_modules); i++) {
 		struct arena *arena = arena_new();
 
@@ -296,12 +286,10 @@ unusual_valid_modules_parse(void **state)
 	}
 }
 
-static void
-invalid_modules_report_error_and_location(void **state)
+TEST(invalid_modules_report_error_and_location)
 {
 	size_t i;
 
-	UNUSED(state);
 	for (i = 0; i < ARRAY_LEN(invalid_modules); i++) {
 		struct arena *arena = arena_new();
 		const char *got = parse_and_print(arena, invalid_modules[i].text,
@@ -313,15 +301,13 @@ invalid_modules_report_error_and_location(void **state)
 	}
 }
 
-static void
-nesting_is_limited(void **state)
+TEST(nesting_is_limited)
 {
 	static const char *const open[] = { "[", "{", "(", "{1:", "[x | [",
 		"$\"{" };
 	struct arena *arena = arena_new();
 	size_t i, k;
 
-	UNUSED(state);
 	for (i = 0; i < ARRAY_LEN(open); i++) {
 		struct buf text = { 0 };
 
@@ -349,13 +335,11 @@ repeat(struct buf *text, const char *prefix, const char *part, size_t n,
 
 /* The limit applies to the height of the operator tree, not to the number of
  * operators. */
-static void
-operator_limit_applies_to_tree_height(void **state)
+TEST(operator_limit_applies_to_tree_height)
 {
 	struct arena *arena = arena_new();
 	struct buf text = { 0 };
 
-	UNUSED(state);
 	repeat(&text, "package t\np := 1", " + 1", PARSE_CHAINED_MAX - 1, "");
 	assert_null(strstr(parse_and_print(arena, buf_cstr(&text), REGO_V1),
 	    "error"));
@@ -374,8 +358,7 @@ operator_limit_applies_to_tree_height(void **state)
 	arena_free(arena);
 }
 
-static void
-ground_terms_convert_to_values(void **state)
+TEST(ground_terms_convert_to_values)
 {
 	struct arena *arena = arena_new();
 	struct rego_errors errors = { .arena = arena };
@@ -383,7 +366,6 @@ ground_terms_convert_to_values(void **state)
 	struct value value;
 	struct buf out = { 0 };
 
-	UNUSED(state);
 	assert_int_equal(parse_term_text(arena,
 	    STR("{\"a\": {3, 1, 1}, 2: [null, `x`]}"), &term, &errors), OK);
 	assert_int_equal(term_to_value(arena, term, &value), OK);
@@ -395,19 +377,4 @@ ground_terms_convert_to_values(void **state)
 	assert_int_equal(term_to_value(arena, term, &value), ERR_SYNTAX);
 	buf_fini(&out);
 	arena_free(arena);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(valid_modules_parse_and_print),
-		cmocka_unit_test(unusual_valid_modules_parse),
-		cmocka_unit_test(invalid_modules_report_error_and_location),
-		cmocka_unit_test(nesting_is_limited),
-		cmocka_unit_test(operator_limit_applies_to_tree_height),
-		cmocka_unit_test(ground_terms_convert_to_values),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,14 +2,9 @@
  * policies. */
 #include "rego/compile/capabilities.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-
-#include <cmocka.h>
-
 #include "rego/rego.h"
 #include "rego/types/types.h"
+#include "unit/harness.h"
 
 static const struct rego_capabilities *
 read_text(struct arena *arena, const char *text)
@@ -61,13 +56,11 @@ check(const char *capabilities, const char *module, const char *query,
 #define EQ "{\"name\": \"eq\", " DECL("{\"type\": \"any\"}, " \
 	"{\"type\": \"any\"}") "}"
 
-static void
-unlisted_builtins_and_features_are_rejected(void **state)
+TEST(unlisted_builtins_and_features_are_rejected)
 {
 	const char *file = "{\"features\": [\"rego_v1\"], \"builtins\": [" EQ
 	    ", {\"name\": \"abs\", " DECL(NUMBER) "}]}";
 
-	UNUSED(state);
 	check(file, "package t\np := abs(-1)\n", "data.t.p", "1");
 	check(file, "package t\np := ceil(1.5)\n", "data.t.p",
 	    "t.rego:2: rego_type_error: undefined function ceil");
@@ -81,14 +74,12 @@ unlisted_builtins_and_features_are_rejected(void **state)
 	    "for parsing v1 Rego");
 }
 
-static void
-unimplemented_builtin_fails_evaluation(void **state)
+TEST(unimplemented_builtin_fails_evaluation)
 {
 	const char *file = "{\"features\": [\"rego_v1\"], \"builtins\": [" EQ
 	    ", {\"name\": \"acme.f\", " DECL(NUMBER) "}"
 	    ", {\"name\": \"abs\", " DECL(NUMBER ", " NUMBER) "}]}";
 
-	UNUSED(state);
 	check(file, "package t\np := acme.f(-1)\n", "data.t.p",
 	    "t.rego:2: eval_internal_error: unsupported built-in: acme.f");
 	/* A builtin is never called with the wrong number of operands. */
@@ -96,8 +87,7 @@ unimplemented_builtin_fails_evaluation(void **state)
 	    "t.rego:2: eval_internal_error: unsupported built-in: abs");
 }
 
-static void
-types_round_trip_through_json(void **state)
+TEST(types_round_trip_through_json)
 {
 	static const char *const types[] = {
 		"{\"type\":\"null\"}",
@@ -116,7 +106,6 @@ types_round_trip_through_json(void **state)
 	struct arena *arena = arena_new();
 	struct buf out = { 0 };
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(types); i++) {
 		const struct type *type;
 		struct value v;
@@ -132,8 +121,7 @@ types_round_trip_through_json(void **state)
 	arena_free(arena);
 }
 
-static void
-malformed_capabilities_are_rejected(void **state)
+TEST(malformed_capabilities_are_rejected)
 {
 	static const char *const texts[] = {
 		"", "[]", "{\"features\": 1}", "{\"features\": [1]}",
@@ -149,7 +137,6 @@ malformed_capabilities_are_rejected(void **state)
 	};
 	struct arena *arena = arena_new();
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(texts); i++) {
 		const struct rego_capabilities *capabilities = NULL;
 		struct diag diag = { 0 };
@@ -162,8 +149,7 @@ malformed_capabilities_are_rejected(void **state)
 	arena_free(arena);
 }
 
-static void
-last_duplicate_builtin_wins(void **state)
+TEST(last_duplicate_builtin_wins)
 {
 	struct arena *arena = arena_new();
 	const struct rego_capabilities *capabilities = read_text(arena,
@@ -171,25 +157,9 @@ last_duplicate_builtin_wins(void **state)
 	    "{\"name\": \"b\", " DECL("") "}, "
 	    "{\"name\": \"f\", " DECL(NUMBER ", " NUMBER) "}]}");
 
-	UNUSED(state);
 	assert_int_equal(capabilities->n_builtins, 2);
 	assert_int_equal(capabilities_builtin(capabilities, STR("f"))->arity,
 	    2);
 	assert_null(capabilities_builtin(capabilities, STR("abs")));
 	arena_free(arena);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(unlisted_builtins_and_features_are_rejected),
-		cmocka_unit_test(
-		    unimplemented_builtin_fails_evaluation),
-		cmocka_unit_test(types_round_trip_through_json),
-		cmocka_unit_test(malformed_capabilities_are_rejected),
-		cmocka_unit_test(last_duplicate_builtin_wins),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

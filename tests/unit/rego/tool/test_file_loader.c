@@ -1,15 +1,10 @@
 /* Tests loading of policy and data files from directories. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
 
 #include "rego/tool.h"
+#include "unit/harness.h"
 
 struct fixture {
 	struct arena *arena;
@@ -42,6 +37,8 @@ tear_down(void **state)
 	mem_free(f);
 	return 0;
 }
+
+TEST_FIXTURE(set_up, tear_down);
 
 static const char *
 fixture_path(struct fixture *f, const char *name)
@@ -82,8 +79,7 @@ load(struct fixture *f, const char *path)
 	return load_path(f->arena, path, REGO_V1, &f->load, &f->errors);
 }
 
-static void
-directory_loads_policies_and_nested_data(void **state)
+TEST(directory_loads_policies_and_nested_data)
 {
 	struct fixture *f = *state;
 
@@ -103,8 +99,7 @@ directory_loads_policies_and_nested_data(void **state)
 	    "{\"a\":{\"v\":\"yes\",\"x\":{\"k\":[1,2.50]}},\"t\":1}");
 }
 
-static void
-prefix_sets_the_data_path(void **state)
+TEST(prefix_sets_the_data_path)
 {
 	struct fixture *f = *state;
 
@@ -115,8 +110,7 @@ prefix_sets_the_data_path(void **state)
 	    "{\"p\":{\"q\":{\"k\":1}}}");
 }
 
-static void
-a_file_named_twice_is_read_once(void **state)
+TEST(a_file_named_twice_is_read_once)
 {
 	struct fixture *f = *state;
 
@@ -126,8 +120,7 @@ a_file_named_twice_is_read_once(void **state)
 	assert_int_equal(f->load.docs.n, 1);
 }
 
-static void
-data_conflict_error_names_both_files(void **state)
+TEST(data_conflict_error_names_both_files)
 {
 	struct fixture *f = *state;
 
@@ -141,8 +134,7 @@ data_conflict_error_names_both_files(void **state)
 	    fixture_path(f, "a.json")));
 }
 
-static void
-every_unreadable_file_is_reported(void **state)
+TEST(every_unreadable_file_is_reported)
 {
 	struct fixture *f = *state;
 	struct buf out = { 0 };
@@ -166,8 +158,7 @@ every_unreadable_file_is_reported(void **state)
 	buf_fini(&out);
 }
 
-static void
-directory_depth_is_limited(void **state)
+TEST(directory_depth_is_limited)
 {
 	struct fixture *f = *state;
 	struct buf name = { 0 };
@@ -179,21 +170,4 @@ directory_depth_is_limited(void **state)
 	assert_int_equal(load(f, f->dir), ERR_SYNTAX);
 	assert_non_null(strstr(f->errors.list.items[0].text, "levels deep"));
 	buf_fini(&name);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(directory_loads_policies_and_nested_data),
-		TEST(prefix_sets_the_data_path),
-		TEST(a_file_named_twice_is_read_once),
-		TEST(data_conflict_error_names_both_files),
-		TEST(every_unreadable_file_is_reported),
-		TEST(directory_depth_is_limited),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

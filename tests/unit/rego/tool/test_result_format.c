@@ -1,12 +1,6 @@
 /* Tests JSON indentation, durations and tables in evaluation output. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "rego/tool.h"
+#include "unit/harness.h"
 
 struct fixture {
 	struct arena *arena;
@@ -34,8 +28,9 @@ tear_down(void **state)
 	return 0;
 }
 
-static void
-json_indentation_matches_go(void **state)
+TEST_FIXTURE(set_up, tear_down);
+
+TEST(json_indentation_matches_go)
 {
 	static const char *const cases[][2] = {
 		{ "[]", "[]" },
@@ -45,7 +40,6 @@ json_indentation_matches_go(void **state)
 		    "{\n      \"b\": 1\n    }\n  ],\n  \"c\": \"\\\\\"\n}" },
 	};
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		struct buf out = { 0 };
 
@@ -55,8 +49,7 @@ json_indentation_matches_go(void **state)
 	}
 }
 
-static void
-duration_format_matches_go(void **state)
+TEST(duration_format_matches_go)
 {
 	static const struct {
 		uint64_t ns;
@@ -67,7 +60,6 @@ duration_format_matches_go(void **state)
 		{ UINT64_C(61000000000), "1m1s" },
 		{ UINT64_C(3600000000000), "1h0m0s" } };
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		struct buf out = { 0 };
 
@@ -77,8 +69,7 @@ duration_format_matches_go(void **state)
 	}
 }
 
-static void
-tables_fit_their_widest_cells(void **state)
+TEST(tables_fit_their_widest_cells)
 {
 	struct fixture *f = *state;
 	struct table table = { .arena = f->arena };
@@ -99,18 +90,4 @@ tables_fit_their_widest_cells(void **state)
 	    "│ 7    │ null  │\n"
 	    "└──────┴───────┘\n");
 	buf_fini(&out);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(json_indentation_matches_go),
-		TEST(duration_format_matches_go),
-		TEST(tables_fit_their_widest_cells),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,12 +1,6 @@
 /* Tests discovery and execution of Rego unit tests. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "rego/tool.h"
+#include "unit/harness.h"
 
 struct fixture {
 	struct arena *arena;
@@ -34,6 +28,8 @@ tear_down(void **state)
 	return 0;
 }
 
+TEST_FIXTURE(set_up, tear_down);
+
 static const char *
 json(struct fixture *f, struct value v)
 {
@@ -59,8 +55,7 @@ compiled(struct fixture *f, const char *text)
 	return policy;
 }
 
-static void
-tests_pass_fail_err_or_are_skipped(void **state)
+TEST(tests_pass_fail_err_or_are_skipped)
 {
 	static const enum test_outcome outcomes[] = { TEST_PASS, TEST_FAIL,
 		TEST_FAIL, TEST_FAIL, TEST_SKIP, TEST_ERROR };
@@ -108,8 +103,7 @@ only_test(struct fixture *f, const char *text)
 	return result;
 }
 
-static void
-failed_cases_are_reported(void **state)
+TEST(failed_cases_are_reported)
 {
 	struct fixture *f = *state;
 	struct test_result result = only_test(f, "package t\n"
@@ -123,8 +117,7 @@ failed_cases_are_reported(void **state)
 	assert_int_equal(test_count(result.cases, false), 1);
 }
 
-static void
-case_keys_may_share_calls_with_conditions(void **state)
+TEST(case_keys_may_share_calls_with_conditions)
 {
 	static const char *const keys[] = { "$\"{x}-{count([x])}\"",
 		"sprintf(\"%v-%v\", [x, count([x])])" };
@@ -141,8 +134,7 @@ case_keys_may_share_calls_with_conditions(void **state)
 	}
 }
 
-static void
-late_bound_case_keys_are_an_error(void **state)
+TEST(late_bound_case_keys_are_an_error)
 {
 	struct fixture *f = *state;
 	struct test_result result = only_test(f, "package t\n"
@@ -152,8 +144,7 @@ late_bound_case_keys_are_an_error(void **state)
 	assert_int_equal(result.errors.list.n, 1);
 }
 
-static void
-tests_with_the_same_name_run_separately(void **state)
+TEST(tests_with_the_same_name_run_separately)
 {
 	struct fixture *f = *state;
 	struct rego_policy *policy = compiled(f, "package t\n"
@@ -176,20 +167,4 @@ tests_with_the_same_name_run_separately(void **state)
 			assert_string_equal(tests.list[i].name, names[i]);
 	}
 	rego_policy_unref(policy);
-}
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(tests_pass_fail_err_or_are_skipped),
-		TEST(failed_cases_are_reported),
-		TEST(case_keys_may_share_calls_with_conditions),
-		TEST(late_bound_case_keys_are_an_error),
-		TEST(tests_with_the_same_name_run_separately),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

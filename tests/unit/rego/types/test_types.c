@@ -1,14 +1,9 @@
 /* Tests the type system and the type checker's error messages. */
 #include "rego/types/types.h"
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-
-#include <cmocka.h>
-
 #include "rego/builtin/builtin.h"
 #include "rego/rego.h"
+#include "unit/harness.h"
 
 struct example {
 	const char *module, *errors;
@@ -51,10 +46,8 @@ check(const struct example *example)
 	arena_free(arena);
 }
 
-static void
-type_errors_match_opa(void **state)
+TEST(type_errors_match_opa)
 {
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(type_errors); i++)
 		check(&type_errors[i]);
 }
@@ -87,8 +80,7 @@ json(struct arena *arena, const char *text)
 	return v;
 }
 
-static void
-schemas_determine_document_types(void **state)
+TEST(schemas_determine_document_types)
 {
 	struct arena *arena = arena_new();
 	struct rego_schema schemas[2] = {
@@ -102,7 +94,6 @@ schemas_determine_document_types(void **state)
 	const struct rego_options options = { .schemas = schemas,
 		.n_schemas = 2 };
 
-	UNUSED(state);
 	assert_errors(arena, "package t\np if input.next.next.a == 1\n"
 		"q if input.next.a == \"x\"\n", &options,
 	    "t.rego:2: rego_type_error: match error\n"
@@ -144,14 +135,12 @@ read_type(struct arena *arena, const char *text)
 	    ->function.result.type;
 }
 
-static void
-all_builtin_signatures_parse(void **state)
+TEST(all_builtin_signatures_parse)
 {
 	struct arena *arena = arena_new();
 	const struct builtin *all;
 	size_t n;
 
-	UNUSED(state);
 	all = builtin_all(&n);
 	for (size_t i = 0; i < n; i++) {
 		const struct type *type = type_from_decl(arena, all[i].type);
@@ -166,8 +155,7 @@ all_builtin_signatures_parse(void **state)
 	arena_free(arena);
 }
 
-static void
-type_text_round_trips(void **state)
+TEST(type_text_round_trips)
 {
 	static const char *const texts[] = { "any", "null", "set[any]", "set",
 		"any<boolean, number>", "array<string, number>[any]",
@@ -175,19 +163,16 @@ type_text_round_trips(void **state)
 		"object[any: any]" };
 	struct arena *arena = arena_new();
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(texts); i++)
 		assert_text(read_type(arena, texts[i]), texts[i]);
 	arena_free(arena);
 }
 
-static void
-union_is_sorted_and_deduplicated(void **state)
+TEST(union_is_sorted_and_deduplicated)
 {
 	struct arena *arena = arena_new();
 	const struct type *t = NULL;
 
-	UNUSED(state);
 	t = type_or(arena, t, &type_string);
 	assert_ptr_equal(t, &type_string);
 	t = type_or(arena, t, &type_null);
@@ -198,15 +183,13 @@ union_is_sorted_and_deduplicated(void **state)
 	arena_free(arena);
 }
 
-static void
-select_keys_and_values_return_element_types(void **state)
+TEST(select_keys_and_values_return_element_types)
 {
 	struct arena *arena = arena_new();
 	const struct type *object = read_type(arena,
 	    "object<a: number, b: string>[string: any<null, boolean>]");
 	const struct type *array = read_type(arena, "array<null, string>");
 
-	UNUSED(state);
 	assert_text(type_select(arena, object, value_string_c("b")), "string");
 	assert_text(type_select(arena, object, value_string_c("x")),
 	    "any<null, boolean>");
@@ -220,8 +203,7 @@ select_keys_and_values_return_element_types(void **state)
 	arena_free(arena);
 }
 
-static void
-types_unify_if_they_share_a_value(void **state)
+TEST(types_unify_if_they_share_a_value)
 {
 	static const struct {
 		const char *a, *b;
@@ -240,7 +222,6 @@ types_unify_if_they_share_a_value(void **state)
 	};
 	struct arena *arena = arena_new();
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(pairs); i++) {
 		const struct type *a = read_type(arena, pairs[i].a);
 		const struct type *b = read_type(arena, pairs[i].b);
@@ -251,13 +232,11 @@ types_unify_if_they_share_a_value(void **state)
 	arena_free(arena);
 }
 
-static void
-type_depth_and_size_are_bounded(void **state)
+TEST(type_depth_and_size_are_bounded)
 {
 	struct arena *arena = arena_new();
 	const struct type *wide = &type_number, *deep = &type_number;
 
-	UNUSED(state);
 	for (size_t i = 0; i < 2 * TYPE_DEPTH_MAX; i++) {
 		const struct type *twice[2] = { wide, wide };
 
@@ -269,21 +248,4 @@ type_depth_and_size_are_bounded(void **state)
 	}
 	assert_true(type_unifies(wide, wide));
 	arena_free(arena);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(type_errors_match_opa),
-		cmocka_unit_test(schemas_determine_document_types),
-		cmocka_unit_test(all_builtin_signatures_parse),
-		cmocka_unit_test(type_text_round_trips),
-		cmocka_unit_test(union_is_sorted_and_deduplicated),
-		cmocka_unit_test(select_keys_and_values_return_element_types),
-		cmocka_unit_test(types_unify_if_they_share_a_value),
-		cmocka_unit_test(type_depth_and_size_are_bounded),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,13 +1,8 @@
 /* Tests the VM on hand-written IR: its statements and each resource limit. */
 #include <pthread.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 
 #include "rego/vm/vm.h"
+#include "unit/harness.h"
 
 /* Hand-written programs */
 
@@ -97,10 +92,8 @@ assert_fails(struct run run, enum err e, const char *text)
 
 /* Statements */
 
-static void
-a_failing_statement_skips_the_rest_of_its_block_only(void **state)
+TEST(a_failing_statement_skips_the_rest_of_its_block_only)
 {
-	UNUSED(state);
 	assert_rows(BLOCK({ .op = IR_BLOCK,
 		.block = BLOCK({ .op = IR_EQUAL, .a = C(0), .b = C(1) },
 		    { .op = IR_RESULT, ARGS(C(0)) }) },
@@ -108,10 +101,8 @@ a_failing_statement_skips_the_rest_of_its_block_only(void **state)
 	    "[2]");
 }
 
-static void
-a_break_leaves_the_blocks_it_counts(void **state)
+TEST(a_break_leaves_the_blocks_it_counts)
 {
-	UNUSED(state);
 	assert_rows(BLOCK({ .op = IR_BLOCK,
 		.block = BLOCK({ .op = IR_BLOCK,
 		    .block = BLOCK({ .op = IR_BREAK, .n = 1 }) },
@@ -120,10 +111,8 @@ a_break_leaves_the_blocks_it_counts(void **state)
 	    "[2]");
 }
 
-static void
-a_not_fails_when_its_end_is_reached(void **state)
+TEST(a_not_fails_when_its_end_is_reached)
 {
-	UNUSED(state);
 	assert_rows(BLOCK({ .op = IR_NOT,
 		.block = BLOCK({ .op = IR_EQUAL, .a = C(0), .b = C(1) },
 		    { .op = IR_BREAK, .n = 1 }) },
@@ -133,10 +122,8 @@ a_not_fails_when_its_end_is_reached(void **state)
 	    "[1]");
 }
 
-static void
-a_break_out_of_a_loop_inside_of_a_not_makes_it_fail(void **state)
+TEST(a_break_out_of_a_loop_inside_of_a_not_makes_it_fail)
 {
-	UNUSED(state);
 	assert_rows(BLOCK({ .op = IR_NOT,
 		.block = BLOCK({ .op = IR_SCAN, .a = C(2), .target = 0,
 		    .b = 1,
@@ -146,10 +133,8 @@ a_break_out_of_a_loop_inside_of_a_not_makes_it_fail(void **state)
 	    "");
 }
 
-static void
-built_set_is_sorted_and_deduplicated(void **state)
+TEST(built_set_is_sorted_and_deduplicated)
 {
-	UNUSED(state);
 	assert_rows(BLOCK({ .op = IR_BEGIN_SET, .target = 0 },
 	    { .op = IR_APPEND, .a = C(1), .target = 0 },
 	    { .op = IR_APPEND, .a = C(0), .target = 0 },
@@ -159,10 +144,8 @@ built_set_is_sorted_and_deduplicated(void **state)
 	    "[{1, 2}]");
 }
 
-static void
-a_tree_holds_objects_of_objects(void **state)
+TEST(a_tree_holds_objects_of_objects)
 {
-	UNUSED(state);
 	assert_rows(BLOCK({ .op = IR_BEGIN_TREE, .target = 0 },
 	    { .op = IR_INSERT_PATH, .a = C(0), ARGS(C(3), C(1)),
 		.target = 0 },
@@ -174,8 +157,7 @@ a_tree_holds_objects_of_objects(void **state)
 	    "[{\"k\": {1: {1, 2}, 2: 1}}]");
 }
 
-static void
-a_value_and_a_longer_path_in_a_tree_are_a_conflict(void **state)
+TEST(a_value_and_a_longer_path_in_a_tree_are_a_conflict)
 {
 	struct run run = run_with(NULL,
 	    BLOCK({ .op = IR_BEGIN_TREE, .target = 0 },
@@ -185,12 +167,10 @@ a_value_and_a_longer_path_in_a_tree_are_a_conflict(void **state)
 		{ .op = IR_FINISH, .a = 0, .target = 1 }),
 	    NULL);
 
-	UNUSED(state);
 	assert_fails(run, ERR_EVAL, "object keys must be unique");
 }
 
-static void
-a_second_value_for_one_key_is_a_conflict(void **state)
+TEST(a_second_value_for_one_key_is_a_conflict)
 {
 	struct run run = run_with(NULL,
 	    BLOCK({ .op = IR_BEGIN_OBJECT, .target = 0 },
@@ -199,12 +179,10 @@ a_second_value_for_one_key_is_a_conflict(void **state)
 		{ .op = IR_FINISH, .a = 0, .target = 1 }),
 	    NULL);
 
-	UNUSED(state);
 	assert_fails(run, ERR_EVAL, "object keys must be unique");
 }
 
-static void
-a_second_result_is_a_conflict_that_names_the_rule(void **state)
+TEST(a_second_result_is_a_conflict_that_names_the_rule)
 {
 	struct run run = run_with(NULL,
 	    BLOCK({ .op = IR_ASSIGN_ONCE, .a = C(0), .target = 0 },
@@ -212,20 +190,17 @@ a_second_result_is_a_conflict_that_names_the_rule(void **state)
 		{ .op = IR_ASSIGN_ONCE, .a = C(1), .target = 0 }),
 	    NULL);
 
-	UNUSED(state);
 	assert_fails(run, ERR_EVAL,
 	    "rule data.t.f produced conflicting values");
 }
 
-static void
-with_scope_ends_after_its_expression(void **state)
+TEST(with_scope_ends_after_its_expression)
 {
 	const struct value path[] = { value_string_c("a") };
 	const struct ir_with_target target = { .kind = IR_WITH_INPUT,
 		.path = path, .n_path = 1, .node = -1, .value = C(0) };
 	const struct ir_with with = { &target, 1 };
 
-	UNUSED(state);
 	assert_rows(BLOCK({ .op = IR_WITH, .with = &with,
 		.block = BLOCK({ .op = IR_INPUT, .target = 0 },
 		    { .op = IR_RESTORE,
@@ -255,32 +230,27 @@ endless(struct ir_stmt inner)
 	return &blocks[0];
 }
 
-static void
-fuel_limit_stops_long_loop(void **state)
+TEST(fuel_limit_stops_long_loop)
 {
 	struct rego_eval eval = { .limits = { .fuel = 100000 } };
 	struct ir_stmt nothing = { .op = IR_RESET, .target = 0 };
 
-	UNUSED(state);
 	assert_fails(run_with(NULL, endless(nothing), &eval), ERR_LIMIT,
 	    "more than 100000 steps");
 }
 
-static void
-memory_limit_stops_growing_array(void **state)
+TEST(memory_limit_stops_growing_array)
 {
 	struct rego_eval eval = { .limits = { .memory = 1 << 20 } };
 	struct ir_stmt grow = { .op = IR_APPEND, .a = 8, .target = 0 };
 	struct ir_block *body = BLOCK({ .op = IR_BEGIN_ARRAY, .target = 0 },
 	    { .op = IR_BLOCK, .block = endless(grow) });
 
-	UNUSED(state);
 	assert_fails(run_with(NULL, body, &eval), ERR_LIMIT,
 	    "more than 1048576 bytes of memory");
 }
 
-static void
-repeated_members_take_no_memory(void **state)
+TEST(repeated_members_take_no_memory)
 {
 	struct rego_eval eval = {
 		.limits = { .memory = 1 << 20, .fuel = 1000000 },
@@ -289,13 +259,11 @@ repeated_members_take_no_memory(void **state)
 	struct ir_block *body = BLOCK({ .op = IR_BEGIN_SET, .target = 0 },
 	    { .op = IR_BLOCK, .block = endless(same) });
 
-	UNUSED(state);
 	assert_fails(run_with(NULL, body, &eval), ERR_LIMIT,
 	    "more than 1000000 steps");
 }
 
-static void
-depth_limit_stops_recursion(void **state)
+TEST(depth_limit_stops_recursion)
 {
 	struct rego_eval eval = { .limits = { .depth = 50 } };
 	static struct ir_func f;
@@ -304,7 +272,6 @@ depth_limit_stops_recursion(void **state)
 	struct ir_block *body =
 	    BLOCK({ .op = IR_CALL, .func = &f, .target = 1, ARGS(C(0)) });
 
-	UNUSED(state);
 	f = new_func(IR_FUNCTION,
 	    BLOCK({ .op = IR_MAKE_ARRAY, .target = 1, ARGS(0) },
 		{ .op = IR_CALL, .func = &f, .target = 2, ARGS(1) }));
@@ -313,8 +280,7 @@ depth_limit_stops_recursion(void **state)
 	    "calls deep at data.t.f");
 }
 
-static void
-depth_without_a_limit_does_not_overrun_the_stack(void **state)
+TEST(depth_without_a_limit_does_not_overrun_the_stack)
 {
 	struct rego_eval eval = { .limits = { .depth = UINT32_MAX - 1 } };
 	static struct ir_func f;
@@ -323,7 +289,6 @@ depth_without_a_limit_does_not_overrun_the_stack(void **state)
 	struct ir_block *body =
 	    BLOCK({ .op = IR_CALL, .func = &f, .target = 1, ARGS(C(0)) });
 
-	UNUSED(state);
 	f = new_func(IR_FUNCTION,
 	    BLOCK({ .op = IR_MAKE_ARRAY, .target = 1, ARGS(C(0)) },
 		{ .op = IR_CALL, .func = &f, .target = 2, ARGS(1) }));
@@ -341,8 +306,7 @@ cancel_soon(void *arg)
 	return NULL;
 }
 
-static void
-another_thread_cancels(void **state)
+TEST(another_thread_cancels)
 {
 	atomic_bool cancel = false;
 	struct rego_eval eval = { .cancel = &cancel };
@@ -350,7 +314,6 @@ another_thread_cancels(void **state)
 	pthread_t thread;
 	struct run run;
 
-	UNUSED(state);
 	assert_int_equal(pthread_create(&thread, NULL, cancel_soon, &cancel),
 	    0);
 	run = run_with(NULL, endless(nothing), &eval);
@@ -360,8 +323,7 @@ another_thread_cancels(void **state)
 
 /* The IR printer */
 
-static void
-a_function_prints_as_text(void **state)
+TEST(a_function_prints_as_text)
 {
 	struct ir_func f = new_func(IR_COMPLETE,
 	    BLOCK({ .op = IR_SCAN, .a = C(3), .target = 0, .b = 1,
@@ -372,7 +334,6 @@ a_function_prints_as_text(void **state)
 		{ .op = IR_RETURN, .a = 3 }));
 	struct buf out = { 0 };
 
-	UNUSED(state);
 	ir_print_func(&f, false, &out);
 	assert_string_equal(buf_cstr(&out),
 	    "rule data.t.f args=0 locals=16\n"
@@ -382,36 +343,4 @@ a_function_prints_as_text(void **state)
 	    "    break 1\n"
 	    "  return L3\n");
 	buf_fini(&out);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(
-		    a_failing_statement_skips_the_rest_of_its_block_only),
-		cmocka_unit_test(a_break_leaves_the_blocks_it_counts),
-		cmocka_unit_test(a_not_fails_when_its_end_is_reached),
-		cmocka_unit_test(
-		    a_break_out_of_a_loop_inside_of_a_not_makes_it_fail),
-		cmocka_unit_test(
-		    built_set_is_sorted_and_deduplicated),
-		cmocka_unit_test(a_tree_holds_objects_of_objects),
-		cmocka_unit_test(
-		    a_value_and_a_longer_path_in_a_tree_are_a_conflict),
-		cmocka_unit_test(a_second_value_for_one_key_is_a_conflict),
-		cmocka_unit_test(
-		    a_second_result_is_a_conflict_that_names_the_rule),
-		cmocka_unit_test(with_scope_ends_after_its_expression),
-		cmocka_unit_test(fuel_limit_stops_long_loop),
-		cmocka_unit_test(memory_limit_stops_growing_array),
-		cmocka_unit_test(repeated_members_take_no_memory),
-		cmocka_unit_test(depth_limit_stops_recursion),
-		cmocka_unit_test(
-		    depth_without_a_limit_does_not_overrun_the_stack),
-		cmocka_unit_test(another_thread_cancels),
-		cmocka_unit_test(a_function_prints_as_text),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

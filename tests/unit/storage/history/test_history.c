@@ -1,10 +1,4 @@
 /* Tests appending, compression, queries and retention of the decision history. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
 #include <dirent.h>
 #include <signal.h>
 #include <stdio.h>
@@ -13,6 +7,7 @@
 #include <unistd.h>
 
 #include "storage/history/internal.h"
+#include "unit/harness.h"
 
 static const struct history_options roomy = { 64 << 20, 3600 * NS_PER_S };
 
@@ -56,6 +51,8 @@ teardown(void **state)
 	mem_free(place);
 	return 0;
 }
+
+TEST_FIXTURE(setup, teardown);
 
 static void
 reopen(struct place *place, const struct history_options *options)
@@ -150,8 +147,7 @@ files(const struct place *place, const char *end)
 	return n;
 }
 
-static void
-records_are_read_in_order(void **state)
+TEST(records_are_read_in_order)
 {
 	struct place *place = *state;
 
@@ -176,8 +172,7 @@ records_are_read_in_order(void **state)
 	    &(struct history_query){ .after = 2, .newest_first = true }, "1");
 }
 
-static void
-query_filters_by_kind(void **state)
+TEST(query_filters_by_kind)
 {
 	struct place *place = *state;
 	struct history_record record;
@@ -202,8 +197,7 @@ query_filters_by_kind(void **state)
 	}
 }
 
-static void
-compressed_segments_are_readable(void **state)
+TEST(compressed_segments_are_readable)
 {
 	struct place *place = *state;
 
@@ -232,8 +226,7 @@ compressed_segments_are_readable(void **state)
 	assert_int_equal(history_counts(place->history).damaged, 0);
 }
 
-static void
-torn_record_ends_its_segment(void **state)
+TEST(torn_record_ends_its_segment)
 {
 	struct place *place = *state;
 	char path[128];
@@ -253,8 +246,7 @@ torn_record_ends_its_segment(void **state)
 	expect(place, &(struct history_query){ .from_ns = 0 }, "1 3");
 }
 
-static void
-replayed_entry_is_stored_once(void **state)
+TEST(replayed_entry_is_stored_once)
 {
 	struct place *place = *state;
 	struct history_record record;
@@ -277,8 +269,7 @@ replayed_entry_is_stored_once(void **state)
 	expect(place, &(struct history_query){ .from_ns = 0 }, "1 2 3 4");
 }
 
-static void
-retention_deletes_by_age_and_size(void **state)
+TEST(retention_deletes_by_age_and_size)
 {
 	struct place *place = *state;
 	const struct history_options narrow = { 12 << 20, 3600 * NS_PER_S };
@@ -303,8 +294,7 @@ retention_deletes_by_age_and_size(void **state)
 	assert_int_not_equal(history_counts(place->history).evicted_ns, 0);
 }
 
-static void
-blob_lives_as_long_as_its_records(void **state)
+TEST(blob_lives_as_long_as_its_records)
 {
 	struct place *place = *state;
 	char digest[SHA256_HEX_SIZE], lacks[SHA256_HEX_SIZE];
@@ -343,8 +333,7 @@ blob_lives_as_long_as_its_records(void **state)
 	buf_fini(&found);
 }
 
-static void
-blob_survives_until_its_record_arrives(void **state)
+TEST(blob_survives_until_its_record_arrives)
 {
 	struct place *place = *state;
 	char digest[SHA256_HEX_SIZE];
@@ -366,8 +355,7 @@ blob_survives_until_its_record_arrives(void **state)
 	assert_false(history_has_blob(place->history, digest));
 }
 
-static void
-unavailable_blob_is_not_requested_again(void **state)
+TEST(unavailable_blob_is_not_requested_again)
 {
 	struct place *place = *state;
 	char digest[SHA256_HEX_SIZE], lacks[SHA256_HEX_SIZE];
@@ -385,28 +373,7 @@ unavailable_blob_is_not_requested_again(void **state)
 	assert_false(history_find_missing_blob(place->history, lacks));
 }
 
-static void
-corrupt_segment_is_skipped(void **state)
-{
-	struct place *place = *state;
-	char path[128];
-	struct diag diag = { 0 };
-
-	add(place, "eu/a/deployment/web", "1");
-	fill(place, "eu/b/deployment/noise");
-	add(place, "eu/a/deployment/web", "2");
-	compact(place, 100);
-	snprintf(path, sizeof(path), "%s/1.pack", place->dir);
-	assert_int_equal(file_write(path, "RGHP and then noise", 19, &diag),
-	    OK);
-	expect(place, &(struct history_query){ .from_ns = 0 }, "2");
-	reopen(place, &roomy);
-	assert_int_equal(history_counts(place->history).damaged, 1);
-	expect(place, &(struct history_query){ .from_ns = 0 }, "2");
-}
-
-static void
-similar_records_are_compressed_across_batches(void **state)
+TEST(similar_records_are_compressed_across_batches)
 {
 	enum { RECORDS = 100 };
 	struct place *place = *state;
@@ -425,8 +392,7 @@ similar_records_are_compressed_across_batches(void **state)
 	assert_in_range(history_counts(place->history).bytes, 1, RECORDS * sizeof(body) / 10);
 }
 
-static void
-failed_write_leaves_a_gap_record(void **state)
+TEST(failed_write_leaves_a_gap_record)
 {
 	struct place *place = *state;
 	struct history_record record;
@@ -449,8 +415,7 @@ failed_write_leaves_a_gap_record(void **state)
 	expect(place, &(struct history_query){ .from_ns = 0 }, "1 \x80 3");
 }
 
-static void
-reclaim_deletes_only_what_is_needed(void **state)
+TEST(reclaim_deletes_only_what_is_needed)
 {
 	struct place *place = *state;
 
@@ -465,25 +430,21 @@ reclaim_deletes_only_what_is_needed(void **state)
 	expect(place, &(struct history_query){ .from_ns = 0 }, "4");
 }
 
-int
-main(void)
+TEST(corrupt_segment_is_skipped)
 {
-#define T(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-	const struct CMUnitTest tests[] = {
-		T(records_are_read_in_order),
-		T(query_filters_by_kind),
-		T(compressed_segments_are_readable),
-		T(torn_record_ends_its_segment),
-		T(replayed_entry_is_stored_once),
-		T(retention_deletes_by_age_and_size),
-		T(blob_lives_as_long_as_its_records),
-		T(blob_survives_until_its_record_arrives),
-		T(unavailable_blob_is_not_requested_again),
-		T(similar_records_are_compressed_across_batches),
-		T(failed_write_leaves_a_gap_record),
-		T(reclaim_deletes_only_what_is_needed),
-		T(corrupt_segment_is_skipped),
-	};
+	struct place *place = *state;
+	char path[128];
+	struct diag diag = { 0 };
 
-	return cmocka_run_group_tests(tests, NULL, NULL);
+	add(place, "eu/a/deployment/web", "1");
+	fill(place, "eu/b/deployment/noise");
+	add(place, "eu/a/deployment/web", "2");
+	compact(place, 100);
+	snprintf(path, sizeof(path), "%s/1.pack", place->dir);
+	assert_int_equal(file_write(path, "RGHP and then noise", 19, &diag),
+	    OK);
+	expect(place, &(struct history_query){ .from_ns = 0 }, "2");
+	reopen(place, &roomy);
+	assert_int_equal(history_counts(place->history).damaged, 1);
+	expect(place, &(struct history_query){ .from_ns = 0 }, "2");
 }

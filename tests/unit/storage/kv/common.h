@@ -1,16 +1,11 @@
 /* Test fixture: stores in temporary directories. */
 #pragma once
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdlib.h>
 #include <unistd.h>
 
-#include <cmocka.h>
-
 #include "storage/kv/store.h"
+#include "unit/harness.h"
 
 static const struct store_options small = { .map_bytes = 8 << 20 };
 

@@ -35,15 +35,13 @@ fill(struct store *store, uint64_t index, int rows, char c)
 	assert_int_equal(store_commit(txn, index, 3, NULL), OK);
 }
 
-static void
-restore_reproduces_the_dump(void **state)
+TEST(restore_reproduces_the_dump)
 {
 	char *dirs[2] = { temporary_dir(), temporary_dir() };
 	struct store *one = open_store(dirs[0]), *two = open_store(dirs[1]);
 	struct buf first = { 0 }, second = { 0 };
 	struct store_stamp a, b;
 
-	UNUSED(state);
 	fill(one, 9, 300, 'a');
 	fill(two, 4, 10, 'b');
 	dump_of(one, &first);
@@ -71,8 +69,7 @@ restore_reproduces_the_dump(void **state)
 	remove_dir(dirs[1]);
 }
 
-static void
-corrupt_dump_keeps_old_state(void **state)
+TEST(corrupt_dump_keeps_old_state)
 {
 	char *dir = temporary_dir();
 	struct store *store = open_store(dir);
@@ -81,7 +78,6 @@ corrupt_dump_keeps_old_state(void **state)
 	struct buf dump = { 0 };
 	struct rng rng;
 
-	UNUSED(state);
 	rng_seed(&rng, 11);
 	fill(store, 5, 40, 'a');
 	dump_of(store, &dump);
@@ -120,8 +116,7 @@ update_digest(struct buf *dump)
 	    (unsigned char *)dump->data + dump->len - SHA256_SIZE);
 }
 
-static void
-dump_with_more_tables_is_refused(void **state)
+TEST(dump_with_more_tables_is_refused)
 {
 	enum { STAMP = 8, BYTES = STAMP + 20, TABLES = BYTES + 16 + 32 };
 	char *dirs[2] = { temporary_dir(), temporary_dir() };
@@ -129,7 +124,6 @@ dump_with_more_tables_is_refused(void **state)
 	struct buf dump = { 0 };
 	struct diag diag = { 0 };
 
-	UNUSED(state);
 	fill(one, 9, 30, 'a');
 	dump_of(one, &dump);
 	put_number(&dump, TABLES, 4, STORE__COUNT);
@@ -145,8 +139,7 @@ dump_with_more_tables_is_refused(void **state)
 }
 
 /* The digest is valid, but the rows do not match the stamp. */
-static void
-forged_dump_is_refused(void **state)
+TEST(forged_dump_is_refused)
 {
 	char *dir = temporary_dir();
 	struct store *store = open_store(dir);
@@ -154,7 +147,6 @@ forged_dump_is_refused(void **state)
 	struct rng rng;
 	int refused = 0;
 
-	UNUSED(state);
 	rng_seed(&rng, 12);
 	fill(store, 5, 6, 'a');
 	dump_of(store, &dump);
@@ -181,8 +173,7 @@ forged_dump_is_refused(void **state)
 
 /* A process that alternates between two restores is killed at random times. One
  * of the two states must remain intact. */
-static void
-killed_restore_is_atomic(void **state)
+TEST(killed_restore_is_atomic)
 {
 	char *dir = temporary_dir(), *other = temporary_dir();
 	struct store *store = open_store(other);
@@ -190,7 +181,6 @@ killed_restore_is_atomic(void **state)
 	struct rng rng;
 	int seen[2] = { 0, 0 };
 
-	UNUSED(state);
 	rng_seed(&rng, 13);
 	fill(store, 1, 50, 'a');
 	dump_of(store, &dumps[0]);
@@ -232,15 +222,13 @@ killed_restore_is_atomic(void **state)
 	remove_dir(other);
 }
 
-static void
-restore_leftovers_are_removed_on_open(void **state)
+TEST(restore_leftovers_are_removed_on_open)
 {
 	char *dir = temporary_dir();
 	struct store *store = open_store(dir);
 	struct buf path = { 0 };
 	struct stat st;
 
-	UNUSED(state);
 	fill(store, 3, 20, 'a');
 	store_close(store);
 	buf_printf(&path, "%s/db.new", dir);
@@ -272,8 +260,7 @@ close_view_later(void *data)
 	return NULL;
 }
 
-static void
-restore_waits_for_open_views(void **state)
+TEST(restore_waits_for_open_views)
 {
 	char *dir = temporary_dir();
 	struct store *store = open_store(dir);
@@ -281,7 +268,6 @@ restore_waits_for_open_views(void **state)
 	struct buf dump = { 0 };
 	pthread_t thread;
 
-	UNUSED(state);
 	fill(store, 1, 10, 'a');
 	dump_of(store, &dump);
 	fill(store, 2, 10, 'b');
@@ -313,8 +299,7 @@ read_map_size(void *data)
 }
 
 /* The event loop reads the quota while the applier installs a snapshot. */
-static void
-map_size_is_readable_during_a_restore(void **state)
+TEST(map_size_is_readable_during_a_restore)
 {
 	char *dir = temporary_dir();
 	struct size_reader reader = { .store = open_store(dir) };
@@ -322,7 +307,6 @@ map_size_is_readable_during_a_restore(void **state)
 	pthread_t thread;
 	uint64_t used;
 
-	UNUSED(state);
 	store_usage(reader.store, &used, &reader.expected);
 	dump_of(reader.store, &dump);
 	assert_int_equal(pthread_create(&thread, NULL, read_map_size, &reader), 0);
@@ -365,8 +349,7 @@ state_hashes_match(struct store *one, struct store *two)
 	return memcmp(hashes[0], hashes[1], SHA256_SIZE) == 0;
 }
 
-static void
-state_hash_ignores_only_cached_responses(void **state)
+TEST(state_hash_ignores_only_cached_responses)
 {
 	char *dirs[2] = { temporary_dir(), temporary_dir() };
 	struct store *one = open_store(dirs[0]), *two = open_store(dirs[1]);
@@ -375,7 +358,6 @@ state_hash_ignores_only_cached_responses(void **state)
 	struct store_stamp a, b;
 	struct store_txn *txn;
 
-	UNUSED(state);
 	put_response(one, "old wording", STORE_DEDUP_AGE);
 	put_response(two, "a new wording", STORE_DEDUP_AGE);
 	a = stamp_of(one);
@@ -457,8 +439,7 @@ reader_main(void *data)
 }
 
 /* Readers see consistent states while another thread writes and restores. */
-static void
-concurrent_views_are_consistent(void **state)
+TEST(concurrent_views_are_consistent)
 {
 	char *dir = temporary_dir();
 	struct reading reading = { .store = open_store(dir) };
@@ -466,7 +447,6 @@ concurrent_views_are_consistent(void **state)
 	pthread_t threads[READERS];
 	struct buf dump = { 0 };
 
-	UNUSED(state);
 	fill(reading.store, 1, 30, 'a');
 	dump_of(reading.store, &dump);
 	for (unsigned i = 0; i < READERS; i++) {
@@ -489,24 +469,4 @@ concurrent_views_are_consistent(void **state)
 	buf_fini(&dump);
 	store_close(reading.store);
 	remove_dir(dir);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(restore_reproduces_the_dump),
-		cmocka_unit_test(corrupt_dump_keeps_old_state),
-		cmocka_unit_test(dump_with_more_tables_is_refused),
-		cmocka_unit_test(forged_dump_is_refused),
-		cmocka_unit_test(
-		    killed_restore_is_atomic),
-		cmocka_unit_test(restore_leftovers_are_removed_on_open),
-		cmocka_unit_test(restore_waits_for_open_views),
-		cmocka_unit_test(map_size_is_readable_during_a_restore),
-		cmocka_unit_test(state_hash_ignores_only_cached_responses),
-		cmocka_unit_test(concurrent_views_are_consistent),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,16 +2,10 @@
  * scripted disk and network. */
 #pragma once
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include <string.h>
 
 #include "storage/raft/io_shim.h"
+#include "unit/harness.h"
 
 enum { SENT_MAX = 64, APPENDS_MAX = 8, LOG_MAX = 8 };
 
@@ -49,8 +43,6 @@ extern struct proposed {
 	enum err e;
 	raft_index index;
 } proposed;
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 /* Starts member 1 of 3. `off` is a rule to disable, or GUARD__COUNT. */
 void start(unsigned off);

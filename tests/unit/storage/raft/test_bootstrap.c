@@ -1,17 +1,11 @@
 /* Tests cluster bootstrap (`regentd init`), rejoin and forced recovery. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "storage/raft/member_file.h"
+#include "unit/harness.h"
 
 enum { N = 3 };
 
@@ -40,6 +34,8 @@ teardown(void **state)
 	return file_remove_tree(base, NULL) == OK ? 0 : -1;
 }
 
+TEST_FIXTURE(setup, teardown);
+
 static enum err
 init(uint64_t id, const char *name, const struct cluster_peer list[], size_t n,
     struct member *ret_member)
@@ -58,13 +54,11 @@ init(uint64_t id, const char *name, const struct cluster_peer list[], size_t n,
 	return e;
 }
 
-static void
-members_share_cluster_id_but_not_incarnation(void **state)
+TEST(members_share_cluster_id_but_not_incarnation)
 {
 	struct cluster_peer turned[N] = { peers[2], peers[0], peers[1] };
 	struct member first, second, other;
 
-	UNUSED(state);
 	assert_int_equal(init(1, "a", peers, N, &first), OK);
 	assert_int_equal(init(2, "a", turned, N, &second), OK);
 	assert_int_equal(init(3, "b", peers, N, &other), OK);
@@ -77,38 +71,32 @@ members_share_cluster_id_but_not_incarnation(void **state)
 	    MEMBER_RANDOM_SIZE);
 }
 
-static void
-second_init_is_refused(void **state)
+TEST(second_init_is_refused)
 {
 	struct diag diag = { 0 };
 	char dir[128];
 
-	UNUSED(state);
 	assert_int_equal(init(1, "a", peers, N, NULL), OK);
 	snprintf(dir, sizeof(dir), "%s/1", base);
 	assert_int_equal(cluster_init(dir, 1, "a", peers, N, &diag),
 	    ERR_EXISTS);
 }
 
-static void
-interrupted_init_can_be_repeated(void **state)
+TEST(interrupted_init_can_be_repeated)
 {
 	char path[128];
 
-	UNUSED(state);
 	assert_int_equal(init(1, "a", peers, N, NULL), OK);
 	snprintf(path, sizeof(path), "%s/1/member", base);
 	assert_int_equal(unlink(path), 0);
 	assert_int_equal(init(1, "a", peers, N, NULL), OK);
 }
 
-static void
-single_member_recovery_is_refused(void **state)
+TEST(single_member_recovery_is_refused)
 {
 	struct diag diag = { 0 };
 	char dir[128];
 
-	UNUSED(state);
 	assert_int_equal(init(1, "x", peers, N, NULL), OK);
 	snprintf(dir, sizeof(dir), "%s/1", base);
 	assert_int_equal(member_save_group(dir, peers, 1, NULL), OK);
@@ -118,13 +106,11 @@ single_member_recovery_is_refused(void **state)
 	assert_int_equal(cluster_force_recovery(dir, &diag), OK);
 }
 
-static void
-interrupted_rejoin_is_resumed(void **state)
+TEST(interrupted_rejoin_is_resumed)
 {
 	char dir[128], path[160];
 	struct member member;
 
-	UNUSED(state);
 	assert_int_equal(init(1, "a", peers, N, NULL), OK);
 	snprintf(dir, sizeof(dir), "%s/1", base);
 	assert_false(cluster_must_rejoin(dir));
@@ -146,14 +132,12 @@ interrupted_rejoin_is_resumed(void **state)
 	assert_false(cluster_must_rejoin(dir));
 }
 
-static void
-invalid_member_list_is_refused(void **state)
+TEST(invalid_member_list_is_refused)
 {
 	struct cluster_peer wrong[N];
 	struct cluster_peer many[CLUSTER_MEMBERS_MAX + 1] = { 0 };
 	char name[CLUSTER_NAME_MAX + 2];
 
-	UNUSED(state);
 	assert_int_equal(init(7, "a", peers, N, NULL), ERR_INVAL);
 	assert_int_equal(init(1, "a", peers, 0, NULL), ERR_INVAL);
 	assert_int_equal(init(1, "a", many, ARRAY_LEN(many), NULL), ERR_INVAL);
@@ -172,20 +156,4 @@ invalid_member_list_is_refused(void **state)
 	memcpy(wrong, peers, sizeof(wrong));
 	strcpy(wrong[2].address, wrong[1].address);
 	assert_int_equal(init(1, "a", wrong, N, NULL), ERR_INVAL);
-}
-
-int
-main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-	const struct CMUnitTest tests[] = {
-		TEST(members_share_cluster_id_but_not_incarnation),
-		TEST(second_init_is_refused),
-		TEST(interrupted_init_can_be_repeated),
-		TEST(single_member_recovery_is_refused),
-		TEST(interrupted_rejoin_is_resumed),
-		TEST(invalid_member_list_is_refused),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,15 +1,9 @@
 /* Tests the serialization of Raft messages. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include <string.h>
 
 #include "storage/raft/codec.h"
 #include "storage/raft/io_shim.h"
+#include "unit/harness.h"
 
 static int
 setup(void **state)
@@ -18,6 +12,8 @@ setup(void **state)
 	shim_heap_install(); /* snapshot buffers move between allocators */
 	return 0;
 }
+
+TEST_GROUP_FIXTURE(setup, NULL);
 
 /* Encodes and decodes a message, and checks that every truncation is refused. */
 static struct raft_message
@@ -45,13 +41,11 @@ round_trip(const struct raft_message *message, const char *snapshot)
 	return read;
 }
 
-static void
-fixed_length_messages_round_trip(void **state)
+TEST(fixed_length_messages_round_trip)
 {
 	struct raft_message message = { .type = RAFT_REQUEST_VOTE };
 	struct raft_message read;
 
-	UNUSED(state);
 	message.request_vote = (struct raft_request_vote){ .term = 1, 2,
 		UINT64_C(1) << 60, 4, true, false };
 	read = round_trip(&message, NULL);
@@ -78,8 +72,7 @@ fixed_length_messages_round_trip(void **state)
 	assert_int_equal(read.timeout_now.last_log_term, 6);
 }
 
-static void
-entries_decode_as_one_batch(void **state)
+TEST(entries_decode_as_one_batch)
 {
 	char first[] = "first---", second[] = "second----------";
 	struct raft_entry entries[] = {
@@ -89,7 +82,6 @@ entries_decode_as_one_batch(void **state)
 	struct raft_message message = { .type = RAFT_APPEND_ENTRIES };
 	struct raft_message read;
 
-	UNUSED(state);
 	message.append_entries = (struct raft_append_entries){ .term = 4, 10, 3, 9,
 		entries, 2 };
 	read = round_trip(&message, NULL);
@@ -105,8 +97,7 @@ entries_decode_as_one_batch(void **state)
 	assert_null(read.append_entries.entries);
 }
 
-static void
-append_entries_is_truncated_to_fit(void **state)
+TEST(append_entries_is_truncated_to_fit)
 {
 	static char bytes[1024];
 	struct raft_entry entries[100];
@@ -114,7 +105,6 @@ append_entries_is_truncated_to_fit(void **state)
 	struct raft_message read;
 	struct buf buf = { 0 }, data = { 0 };
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(entries); i++)
 		entries[i] = (struct raft_entry){ 1, RAFT_COMMAND,
 			{ bytes, sizeof(bytes) }, NULL };
@@ -135,15 +125,13 @@ append_entries_is_truncated_to_fit(void **state)
 	buf_fini(&buf);
 }
 
-static void
-snapshot_round_trips_with_configuration(void **state)
+TEST(snapshot_round_trips_with_configuration)
 {
 	struct raft_message message = { .type = RAFT_INSTALL_SNAPSHOT };
 	struct raft_install_snapshot *install = &message.install_snapshot;
 	struct raft_message read;
 	char bytes[] = "the state";
 
-	UNUSED(state);
 	install->term = 3;
 	install->last_index = 10;
 	install->last_term = 2;
@@ -165,8 +153,7 @@ snapshot_round_trips_with_configuration(void **state)
 	raft_configuration_close(&install->conf);
 }
 
-static void
-unstorable_entries_are_refused(void **state)
+TEST(unstorable_entries_are_refused)
 {
 	static const struct {
 		unsigned short type;
@@ -175,7 +162,6 @@ unstorable_entries_are_refused(void **state)
 		{ 4, 8 } };
 	static char bytes[16];
 
-	UNUSED(state);
 	for (size_t i = 0; i < ARRAY_LEN(wrong); i++) {
 		struct raft_entry entry = { 1, wrong[i].type,
 			{ bytes, wrong[i].len }, NULL };
@@ -194,38 +180,12 @@ unstorable_entries_are_refused(void **state)
 	}
 }
 
-static void
-random_bytes_are_harmless(void **state)
-{
-	struct rng rng;
-
-	UNUSED(state);
-	rng_seed(&rng, 1);
-	for (int i = 0; i < 20000; i++) {
-		unsigned char bytes[128];
-		size_t len = (size_t)rng_below(&rng, sizeof(bytes));
-		struct buf data = { 0 };
-		struct raft_message read;
-
-		for (size_t k = 0; k < len; k++)
-			bytes[k] = (unsigned char)(rng_below(&rng, 3) ?
-				0 : rng_u64(&rng));
-		if (len != 0)
-			bytes[0] = (unsigned char)rng_below(&rng, 8);
-		if (codec_read(bytes, len, &data, &read, NULL) == OK)
-			codec_free(&read);
-		buf_fini(&data);
-	}
-}
-
-static void
-huge_term_or_index_is_implausible(void **state)
+TEST(huge_term_or_index_is_implausible)
 {
 	const uint64_t far = CODEC_TERMS_AHEAD_MAX, last = UINT64_MAX;
 	struct raft_entry entry = { .term = 9 };
 	struct raft_message m = { .type = RAFT_REQUEST_VOTE };
 
-	UNUSED(state);
 	m.request_vote = (struct raft_request_vote){ .term = 8 + far, 2, 5, 8, false,
 		false };
 	assert_true(codec_is_plausible(&m, 8));
@@ -259,18 +219,24 @@ huge_term_or_index_is_implausible(void **state)
 	assert_false(codec_is_plausible(&m, 8));
 }
 
-int
-main(void)
+TEST(random_bytes_are_harmless)
 {
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(fixed_length_messages_round_trip),
-		cmocka_unit_test(entries_decode_as_one_batch),
-		cmocka_unit_test(append_entries_is_truncated_to_fit),
-		cmocka_unit_test(snapshot_round_trips_with_configuration),
-		cmocka_unit_test(unstorable_entries_are_refused),
-		cmocka_unit_test(huge_term_or_index_is_implausible),
-		cmocka_unit_test(random_bytes_are_harmless),
-	};
+	struct rng rng;
 
-	return cmocka_run_group_tests(tests, setup, NULL);
+	rng_seed(&rng, 1);
+	for (int i = 0; i < 20000; i++) {
+		unsigned char bytes[128];
+		size_t len = (size_t)rng_below(&rng, sizeof(bytes));
+		struct buf data = { 0 };
+		struct raft_message read;
+
+		for (size_t k = 0; k < len; k++)
+			bytes[k] = (unsigned char)(rng_below(&rng, 3) ?
+				0 : rng_u64(&rng));
+		if (len != 0)
+			bytes[0] = (unsigned char)rng_below(&rng, 8);
+		if (codec_read(bytes, len, &data, &read, NULL) == OK)
+			codec_free(&read);
+		buf_fini(&data);
+	}
 }

@@ -1,13 +1,7 @@
 /* Tests that the leader eagerly sends the commit index to up-to-date followers only. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "fake_log.h"
 #include "storage/raft/commit_notify.h"
+#include "unit/harness.h"
 
 enum { TERM = 3 };
 
@@ -58,6 +52,8 @@ setup(void **state)
 	return 0;
 }
 
+TEST_FIXTURE(setup, NULL);
+
 static void
 acknowledge(raft_id id, raft_term term, raft_index index)
 {
@@ -77,12 +73,10 @@ count_notifications(void)
 	return w.n_sent;
 }
 
-static void
-up_to_date_follower_is_notified_once(void **state)
+TEST(up_to_date_follower_is_notified_once)
 {
 	const struct raft_append_entries *append = &w.sent[0].append_entries;
 
-	UNUSED(state);
 	assert_int_equal(count_notifications(), 0); /* no follower has acknowledged yet */
 	acknowledge(2, TERM, 10);
 	acknowledge(3, TERM, 9);
@@ -101,13 +95,11 @@ up_to_date_follower_is_notified_once(void **state)
 	assert_int_equal(count_notifications(), 0);
 }
 
-static void
-append_entries_replaces_notification(void **state)
+TEST(append_entries_replaces_notification)
 {
 	struct raft_message message = { .type = RAFT_APPEND_ENTRIES,
 		.server_id = 2 };
 
-	UNUSED(state);
 	message.append_entries.leader_commit = 10;
 	commit_notify_on_send(&w.committed, &w.raft, &message);
 	acknowledge(2, TERM, 11);
@@ -116,10 +108,8 @@ append_entries_replaces_notification(void **state)
 	assert_int_equal(count_notifications(), 1);
 }
 
-static void
-only_current_leader_notifies(void **state)
+TEST(only_current_leader_notifies)
 {
-	UNUSED(state);
 	acknowledge(2, TERM - 1, 10); /* a result from another term */
 	assert_int_equal(count_notifications(), 0);
 	acknowledge(2, TERM, 10);
@@ -131,27 +121,10 @@ only_current_leader_notifies(void **state)
 }
 
 /* The next heartbeat carries the index. */
-static void
-failed_notification_is_not_retried(void **state)
+TEST(failed_notification_is_not_retried)
 {
-	UNUSED(state);
 	w.status = RAFT_NOCONNECTION;
 	acknowledge(2, TERM, 10);
 	assert_int_equal(count_notifications(), 1);
 	assert_int_equal(count_notifications(), 0);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup(up_to_date_follower_is_notified_once, setup),
-		cmocka_unit_test_setup(append_entries_replaces_notification, setup),
-		cmocka_unit_test_setup(
-		    only_current_leader_notifies, setup),
-		cmocka_unit_test_setup(failed_notification_is_not_retried,
-		    setup),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

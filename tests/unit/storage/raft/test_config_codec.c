@@ -1,16 +1,10 @@
 /* Tests the lookup of Raft configurations, and their rollback for libraft 0.15. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include <string.h>
 
 #include "fake_log.h"
 #include "storage/raft/config_codec.h"
 #include "storage/raft/io_shim.h"
+#include "unit/harness.h"
 #if LIBRAFT_MINOR == 15
 #include "storage/raft/v0_15/config_rollback.h"
 #endif
@@ -76,13 +70,13 @@ teardown(void **state)
 	return 0;
 }
 
-static void
-libraft_configuration_is_decoded(void **state)
+TEST_FIXTURE(setup, teardown);
+
+TEST(libraft_configuration_is_decoded)
 {
 	struct raft_configuration before = members(3), after;
 	struct raft_buffer bytes;
 
-	UNUSED(state);
 	assert_int_equal(raft_configuration_encode(&before, &bytes), 0);
 	assert_true(conf_decode(bytes.base, bytes.len, &after));
 	assert_int_equal(after.n, 3);
@@ -99,12 +93,10 @@ libraft_configuration_is_decoded(void **state)
 	raft_configuration_close(&before);
 }
 
-static void
-latest_configuration_before_an_index_is_loaded(void **state)
+TEST(latest_configuration_before_an_index_is_loaded)
 {
 	struct raft_snapshot snapshot = { .configuration_index = 2 };
 
-	UNUSED(state);
 	assert_int_equal(conf_load(&conf, &raft, 11, &raft.configuration), 0);
 	snapshot.configuration = members(2);
 	conf_save_snapshot(&conf, &snapshot);
@@ -133,10 +125,8 @@ receive_conflict(raft_index index)
 		conf_rollback(&conf, &raft, cut);
 }
 
-static void
-loaded_configuration_may_be_uncommitted(void **state)
+TEST(loaded_configuration_may_be_uncommitted)
 {
-	UNUSED(state);
 	change_at(1, 2);
 	change_at(7, 3);
 	raft.configuration = members(3);
@@ -153,10 +143,8 @@ loaded_configuration_may_be_uncommitted(void **state)
 	assert_int_equal(raft.configuration_uncommitted_index, 0);
 }
 
-static void
-truncating_two_configurations_restores_previous(void **state)
+TEST(truncating_two_configurations_restores_previous)
 {
-	UNUSED(state);
 	change_at(1, 2);
 	change_at(5, 3);
 	change_at(7, 4);
@@ -170,13 +158,11 @@ truncating_two_configurations_restores_previous(void **state)
 	assert_int_equal(raft.configuration_uncommitted_index, 5);
 }
 
-static void
-rollback_falls_back_to_snapshot(void **state)
+TEST(rollback_falls_back_to_snapshot)
 {
 	struct raft_snapshot snapshot = { .index = 4, .term = 2,
 		.configuration_index = 2 };
 
-	UNUSED(state);
 	snapshot.configuration = members(2);
 	conf_save_snapshot(&conf, &snapshot);
 	raft_configuration_close(&snapshot.configuration);
@@ -197,10 +183,8 @@ rollback_falls_back_to_snapshot(void **state)
 }
 
 /* libraft ignores entries only while it installs a leader's snapshot. */
-static void
-rollback_works_during_local_snapshot(void **state)
+TEST(rollback_works_during_local_snapshot)
 {
-	UNUSED(state);
 	change_at(1, 2);
 	change_at(7, 3);
 	raft.configuration = members(3);
@@ -214,10 +198,8 @@ rollback_works_during_local_snapshot(void **state)
 	assert_int_equal(raft.configuration.n, 2);
 }
 
-static void
-configuration_covered_by_snapshot_is_stuck(void **state)
+TEST(configuration_covered_by_snapshot_is_stuck)
 {
-	UNUSED(state);
 	raft.configuration_uncommitted_index = 7;
 	raft.last_applied = 6;
 	assert_false(conf_is_stuck(&raft));
@@ -227,22 +209,3 @@ configuration_covered_by_snapshot_is_stuck(void **state)
 	assert_false(conf_is_stuck(&raft));
 }
 #endif
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-		TEST(libraft_configuration_is_decoded),
-		TEST(latest_configuration_before_an_index_is_loaded),
-#if LIBRAFT_MINOR == 15
-		TEST(loaded_configuration_may_be_uncommitted),
-		TEST(truncating_two_configurations_restores_previous),
-		TEST(rollback_falls_back_to_snapshot),
-		TEST(rollback_works_during_local_snapshot),
-		TEST(configuration_covered_by_snapshot_is_stuck),
-#endif
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
-}

@@ -214,6 +214,8 @@ teardown(void **state)
 	return file_remove_tree(base, NULL) == OK ? 0 : -1;
 }
 
+TEST_FIXTURE(setup, teardown);
+
 #define RUN_UNTIL(condition) \
 	do { \
 		int64_t end_ = clock_mono_ns() + 20 * NS_PER_S; \
@@ -265,12 +267,10 @@ on_response(enum err e, const unsigned char *bytes, size_t len, void *data)
 	answer.sum = sum_of(bytes, len);
 }
 
-static void
-peers_handshake_and_ping(void **state)
+TEST(peers_handshake_and_ping)
 {
 	struct cluster_member member;
 
-	UNUSED(state);
 	connect_both();
 	RUN_UNTIL(get_peer_status(1).term == 7);
 	member = get_peer_status(1);
@@ -282,26 +282,22 @@ peers_handshake_and_ping(void **state)
 }
 
 /* Simulates an old copy of the member running elsewhere. */
-static void
-pong_clears_refusal_of_duplicate(void **state)
+TEST(pong_clears_refusal_of_duplicate)
 {
 	struct peer *peer;
 
-	UNUSED(state);
 	connect_both();
 	peer = peers_get(sides[1].peers, 2);
 	snprintf(peer->refused, sizeof(peer->refused), "another process");
 	RUN_UNTIL(get_peer_status(1).refused[0] == 0);
 }
 
-static void
-messages_arrive_with_sender_id(void **state)
+TEST(messages_arrive_with_sender_id)
 {
 	struct raft_message message = { .type = RAFT_REQUEST_VOTE,
 		.server_id = 2 };
 	struct raft_io_send req = { .data = &sides[1] };
 
-	UNUSED(state);
 	start(&sides[1]);
 	assert_int_equal(peers_send(sides[1].peers, &req, &message, on_sent),
 	    RAFT_NOCONNECTION);
@@ -317,14 +313,12 @@ messages_arrive_with_sender_id(void **state)
 }
 
 /* Otherwise libraft would keep its match index for a log that may be gone. */
-static void
-first_append_after_reconnect_fails(void **state)
+TEST(first_append_after_reconnect_fails)
 {
 	struct raft_message message = { .type = RAFT_APPEND_ENTRIES,
 		.server_id = 2 };
 	struct raft_io_send req = { .data = &sides[1] };
 
-	UNUSED(state);
 	connect_both();
 	assert_int_equal(peers_send(sides[1].peers, &req, &message, on_sent),
 	    0);
@@ -344,8 +338,7 @@ first_append_after_reconnect_fails(void **state)
 	assert_int_equal(sides[1].sent_status, 0);
 }
 
-static void
-messages_overtake_large_snapshot(void **state)
+TEST(messages_overtake_large_snapshot)
 {
 	static unsigned char bytes[5 << 20];
 	struct raft_message message = { .type = RAFT_INSTALL_SNAPSHOT,
@@ -356,7 +349,6 @@ messages_overtake_large_snapshot(void **state)
 	struct raft_io_send req = { .data = &sides[1] };
 	struct raft_io_send vote_req = { .data = &sides[2] };
 
-	UNUSED(state);
 	for (size_t i = 0; i < sizeof(bytes); i++)
 		bytes[i] = (unsigned char)(i * 7 >> 3);
 	connect_both();
@@ -387,8 +379,7 @@ messages_overtake_large_snapshot(void **state)
 	raft_configuration_close(&install->conf);
 }
 
-static void
-disconnect_ends_snapshot_transfer(void **state)
+TEST(disconnect_ends_snapshot_transfer)
 {
 	static unsigned char bytes[64 << 20];
 	struct raft_message message = { .type = RAFT_INSTALL_SNAPSHOT,
@@ -396,7 +387,6 @@ disconnect_ends_snapshot_transfer(void **state)
 	struct raft_install_snapshot *install = &message.install_snapshot;
 	struct raft_io_send req = { .data = &sides[1] };
 
-	UNUSED(state);
 	connect_both();
 	install->term = install->last_term = install->last_index = 1;
 	install->data = (struct raft_buffer){ bytes, sizeof(bytes) };
@@ -411,14 +401,12 @@ disconnect_ends_snapshot_transfer(void **state)
 	raft_configuration_close(&install->conf);
 }
 
-static void
-requests_of_any_size_get_responses(void **state)
+TEST(requests_of_any_size_get_responses)
 {
 	static unsigned char bytes[CLUSTER_REQUEST_MAX + 1];
 	const size_t sizes[] = { 0, 1, 1 << 20, (1 << 20) - 12, 3 << 20,
 		CLUSTER_REQUEST_MAX };
 
-	UNUSED(state);
 	for (size_t i = 0; i < sizeof(bytes); i++)
 		bytes[i] = (unsigned char)(i * 5 >> 2);
 	connect_both();
@@ -437,10 +425,8 @@ requests_of_any_size_get_responses(void **state)
 	    on_response, NULL), ERR_NOTFOUND);
 }
 
-static void
-unanswered_request_times_out(void **state)
+TEST(unanswered_request_times_out)
 {
-	UNUSED(state);
 	connect_both();
 	sides[2].keep = true;
 	assert_int_equal(peers_request(sides[1].peers, 2, "x", 1, 50,
@@ -457,10 +443,8 @@ unanswered_request_times_out(void **state)
 	assert_int_equal(answer.e, OK);
 }
 
-static void
-disconnect_fails_requests_and_ignores_replies(void **state)
+TEST(disconnect_fails_requests_and_ignores_replies)
 {
-	UNUSED(state);
 	connect_both();
 	sides[2].keep = true;
 	assert_int_equal(peers_request(sides[1].peers, 2, "x", 1, 20000,
@@ -475,10 +459,8 @@ disconnect_fails_requests_and_ignores_replies(void **state)
 	cluster_reply(sides[2].reply, "late", 4);
 }
 
-static void
-other_cluster_is_refused_with_reason(void **state)
+TEST(other_cluster_is_refused_with_reason)
 {
-	UNUSED(state);
 	sides[2].member.cluster_id[0] ^= 1;
 	start(&sides[1]);
 	start(&sides[2]);
@@ -488,12 +470,10 @@ other_cluster_is_refused_with_reason(void **state)
 	assert_true(get_peer_status(1).refused[0] != 0);
 }
 
-static void
-shortened_log_requires_resync(void **state)
+TEST(shortened_log_requires_resync)
 {
 	struct cluster_peer group[CLUSTER_MEMBERS_MAX];
 
-	UNUSED(state);
 	connect_both();
 	member_record_acked(&sides[1].member, 2, 10);
 	stop(&sides[2]);
@@ -511,14 +491,12 @@ shortened_log_requires_resync(void **state)
 
 /* Member 1's disk predates member 2's rejoin. Ordering member 2 to
  * resynchronize would leave no complete log. */
-static void
-old_disk_cannot_order_resync(void **state)
+TEST(old_disk_cannot_order_resync)
 {
 	struct side *old = &sides[1], *other = &sides[2];
 	char right[NET_ADDRESS_TEXT_MAX];
 	struct member copy;
 
-	UNUSED(state);
 	connect_both();
 	stop(old);
 	copy = old->member;
@@ -544,10 +522,8 @@ old_disk_cannot_order_resync(void **state)
 }
 
 /* Member 2 knows a newer configuration, which includes itself. */
-static void
-peer_with_newer_configuration_is_accepted(void **state)
+TEST(peer_with_newer_configuration_is_accepted)
 {
-	UNUSED(state);
 	sides[1].conf_index = 5;
 	sides[2].conf_index = 9;
 	start_with(&sides[1], 0);
@@ -563,12 +539,10 @@ peer_with_newer_configuration_is_accepted(void **state)
 }
 
 /* Member 2 is not at its configured address, and only it knows the new one. */
-static void
-moved_peer_is_found(void **state)
+TEST(moved_peer_is_found)
 {
 	char before[NET_ADDRESS_TEXT_MAX];
 
-	UNUSED(state);
 	connect_both();
 	strcpy(before, sides[2].address.address);
 	stop(&sides[2]);
@@ -590,12 +564,10 @@ moved_peer_is_found(void **state)
 }
 
 /* Member 1 learns the address only from the configuration. */
-static void
-new_configured_address_is_dialed(void **state)
+TEST(new_configured_address_is_dialed)
 {
 	struct cluster_peer is = sides[2].address;
 
-	UNUSED(state);
 	snprintf(sides[2].address.address, sizeof(is.address), "127.0.0.1:%u",
 	    reserve_port());
 	start(&sides[1]);
@@ -605,10 +577,8 @@ new_configured_address_is_dialed(void **state)
 	RUN_UNTIL(strstr(sides[1].notes, "refused the connection") != NULL);
 }
 
-static void
-removed_member_is_notified(void **state)
+TEST(removed_member_is_notified)
 {
-	UNUSED(state);
 	sides[1].conf_index = sides[2].conf_index = 5;
 	connect_both();
 	sides[1].conf_index = 9;
@@ -624,12 +594,10 @@ removed_member_is_notified(void **state)
 	assert_non_null(strstr(sides[2].notes, "or was removed"));
 }
 
-static void
-joining_member_learns_cluster_id(void **state)
+TEST(joining_member_learns_cluster_id)
 {
 	struct member loaded;
 
-	UNUSED(state);
 	memset(sides[2].member.cluster_id, 0, CLUSTER_ID_SIZE);
 	sides[2].last_index = 0;
 	sides[1].conf_index = 5;
@@ -646,10 +614,8 @@ joining_member_learns_cluster_id(void **state)
 	assert_false(member_is_joining(&loaded));
 }
 
-static void
-clock_offset_is_estimated(void **state)
+TEST(clock_offset_is_estimated)
 {
-	UNUSED(state);
 	sides[2].clock_ns = 3600 * NS_PER_S;
 	connect_both();
 	RUN_UNTIL(sides[1].last_status.has_clock && sides[2].last_status.has_clock);
@@ -686,8 +652,7 @@ expect_closed(const void *bytes, size_t len)
 	close(fd);
 }
 
-static void
-invalid_clients_are_disconnected(void **state)
+TEST(invalid_clients_are_disconnected)
 {
 	static const struct {
 		const char *bytes;
@@ -703,7 +668,6 @@ invalid_clients_are_disconnected(void **state)
 		TEXT("\0\0\0\4\3\377\0\0"),
 	};
 
-	UNUSED(state);
 	start(&sides[1]);
 	for (size_t i = 0; i < ARRAY_LEN(texts); i++)
 		expect_closed(texts[i].bytes, texts[i].len);
@@ -713,14 +677,12 @@ invalid_clients_are_disconnected(void **state)
 	RUN_UNTIL(get_peer_status(1).connected && get_peer_status(2).connected);
 }
 
-static void
-remote_host_requires_tls(void **state)
+TEST(remote_host_requires_tls)
 {
 	struct cluster_peer far = { .id = 2, .address = "10.0.0.1:1" };
 	struct net_address listen;
 	struct diag diag = { 0 };
 
-	UNUSED(state);
 	assert_int_equal(net_address_parse(sides[1].address.address, &listen,
 	    NULL), OK);
 	assert_int_equal(peers_new(&loop, &sides[1].member, &listen, NULL,
@@ -752,8 +714,7 @@ free_credentials(void **state)
 	certs_teardown(state);
 }
 
-static void
-peers_authenticate_with_certificates(void **state)
+TEST(peers_authenticate_with_certificates)
 {
 	certs_setup(state);
 	start_as(*state, "member/2");
@@ -766,8 +727,7 @@ peers_authenticate_with_certificates(void **state)
 }
 
 /* The certificate, not the hello, determines the identity. */
-static void
-wrong_certificate_is_refused(void **state)
+TEST(wrong_certificate_is_refused)
 {
 	static const char *const names[] = { "member/3", "agent/eu/n2",
 		"operator/ann" };
@@ -786,36 +746,4 @@ wrong_certificate_is_refused(void **state)
 		free_credentials(state);
 		sides[1].notes[0] = sides[2].notes[0] = 0;
 	}
-}
-
-int
-main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-	const struct CMUnitTest tests[] = {
-		TEST(peers_handshake_and_ping),
-		TEST(pong_clears_refusal_of_duplicate),
-		TEST(messages_arrive_with_sender_id),
-		TEST(first_append_after_reconnect_fails),
-		TEST(messages_overtake_large_snapshot),
-		TEST(disconnect_ends_snapshot_transfer),
-		TEST(requests_of_any_size_get_responses),
-		TEST(unanswered_request_times_out),
-		TEST(disconnect_fails_requests_and_ignores_replies),
-		TEST(other_cluster_is_refused_with_reason),
-		TEST(shortened_log_requires_resync),
-		TEST(old_disk_cannot_order_resync),
-		TEST(peer_with_newer_configuration_is_accepted),
-		TEST(moved_peer_is_found),
-		TEST(new_configured_address_is_dialed),
-		TEST(removed_member_is_notified),
-		TEST(joining_member_learns_cluster_id),
-		TEST(clock_offset_is_estimated),
-		TEST(invalid_clients_are_disconnected),
-		TEST(remote_host_requires_tls),
-		TEST(peers_authenticate_with_certificates),
-		TEST(wrong_certificate_is_refused),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,12 +1,5 @@
 /* Tests that raft_uv detects damaged snapshots and failed writes, whatever the
  * version of libraft. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
@@ -17,6 +10,7 @@
 #include "storage/raft/disk.h"
 #include "storage/raft/io_shim.h"
 #include "storage/raft/log_verify.h"
+#include "unit/harness.h"
 
 /* raft_uv cannot be closed safely after an error, so each case runs in a child
  * process that exits with one of these. */
@@ -151,13 +145,13 @@ teardown(void **state)
 	return file_remove_tree(dir, NULL) == OK ? 0 : -1;
 }
 
-static void
-damaged_snapshot_is_not_loaded(void **state)
+TEST_FIXTURE(setup, teardown);
+
+TEST(damaged_snapshot_is_not_loaded)
 {
 	struct buf bytes = { 0 };
 	char path[PATH_MAX], *text;
 
-	UNUSED(state);
 	assert_int_equal(RUN(put_snapshot), WORKED);
 	assert_int_equal(RUN(NULL), WORKED);
 	scan_snapshot(dir, path);
@@ -170,24 +164,10 @@ damaged_snapshot_is_not_loaded(void **state)
 	assert_int_equal(RUN(NULL), FAILED);
 }
 
-static void
-failed_write_is_reported(void **state)
+TEST(failed_write_is_reported)
 {
-	UNUSED(state);
 	assert_int_equal(RUN(append), WORKED);
 	assert_int_equal(RUN(fill_disk, append), FAILED); /* creating a segment */
 	assert_int_equal(RUN(append, fill_disk, append), FAILED);
 	assert_int_equal(RUN(fill_disk, put_snapshot), FAILED);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-		TEST(damaged_snapshot_is_not_loaded),
-		TEST(failed_write_is_reported),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

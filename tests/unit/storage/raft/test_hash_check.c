@@ -1,12 +1,6 @@
 /* Tests state hash comparison and clock skew detection between members. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include "storage/raft/hash_check.h"
+#include "unit/harness.h"
 
 static struct hash_check agree;
 
@@ -20,23 +14,21 @@ setup(void **state)
 	return 0;
 }
 
-static void
-equal_digests_match(void **state)
+TEST_FIXTURE(setup, NULL);
+
+TEST(equal_digests_match)
 {
 	const struct hash_check_peer *other = hash_check_report(&agree, 2, 90,
 	    1090);
 
-	UNUSED(state);
 	assert_int_equal(other->differs_at, 0);
 	assert_int_equal(other->equal_at, 90);
 }
 
-static void
-mismatch_is_attributed_by_majority(void **state)
+TEST(mismatch_is_attributed_by_majority)
 {
 	const struct hash_check_peer *wrong = hash_check_report(&agree, 2, 90, 5);
 
-	UNUSED(state);
 	assert_int_equal(wrong->differs_at, 90);
 	/* Two of three members cannot decide which is wrong, nor can a third
 	 * that matched only earlier. */
@@ -49,12 +41,10 @@ mismatch_is_attributed_by_majority(void **state)
 	assert_int_equal(hash_check_report(&agree, 2, 100, 1100)->differs_at, 0);
 }
 
-static void
-peer_ahead_of_leader_is_diverged(void **state)
+TEST(peer_ahead_of_leader_is_diverged)
 {
 	struct hash_check_peer *wrong = hash_check_report(&agree, 2, 103, 5);
 
-	UNUSED(state);
 	assert_int_equal(wrong->differs_at, 0);
 	hash_check_mark_diverged(&agree, wrong);
 	assert_int_equal(wrong->differs_at, 100);
@@ -65,12 +55,10 @@ peer_ahead_of_leader_is_diverged(void **state)
 	assert_int_equal(hash_check_report(&agree, 2, 103, 5)->differs_at, 100);
 }
 
-static void
-peer_ahead_is_compared_after_catching_up(void **state)
+TEST(peer_ahead_is_compared_after_catching_up)
 {
 	struct hash_check_peer *other = hash_check_report(&agree, 2, 103, 5);
 
-	UNUSED(state);
 	assert_int_equal(other->differs_at, 0);
 	for (uint64_t i = 101; i <= 110; i++)
 		hash_check_applied(&agree, i, 1000 + i);
@@ -79,10 +67,8 @@ peer_ahead_is_compared_after_catching_up(void **state)
 	assert_int_equal(other->differs_at, 103);
 }
 
-static void
-unknown_digest_is_not_compared(void **state)
+TEST(unknown_digest_is_not_compared)
 {
-	UNUSED(state);
 	assert_int_equal(hash_check_report(&agree, 2, 90, 0)->equal_at, 0);
 	for (uint64_t i = 101; i <= 90 + HASH_CHECK_ENTRIES; i++)
 		hash_check_applied(&agree, i, 1000 + i);
@@ -91,10 +77,8 @@ unknown_digest_is_not_compared(void **state)
 
 /* Two leaders of one term wrote a command and a no-op at one index, which Raft
  * treats as equal. */
-static void
-command_on_one_member_only_is_detected(void **state)
+TEST(command_on_one_member_only_is_detected)
 {
-	UNUSED(state);
 	assert_int_equal(hash_check_report(&agree, 2, 104, 1104)->differs_at, 0);
 	agree.complete = 104;
 	assert_int_equal(hash_check_report(&agree, 2, 104, 1104)->differs_at, 104);
@@ -102,10 +86,8 @@ command_on_one_member_only_is_detected(void **state)
 }
 
 /* This member never had the digests that the snapshot skipped. */
-static void
-digests_before_restore_are_unknown(void **state)
+TEST(digests_before_restore_are_unknown)
 {
-	UNUSED(state);
 	hash_check_restored(&agree, 200, 1200);
 	assert_int_equal(hash_check_digest(&agree, 150), 0);
 	assert_int_equal(hash_check_digest(&agree, 200), 1200);
@@ -125,12 +107,10 @@ set_clock(uint64_t id, int64_t ms)
 	other->clock_ns = ms * NS_PER_MS;
 }
 
-static void
-median_clock_is_used(void **state)
+TEST(median_clock_is_used)
 {
 	enum { HOURS_3 = 3 * 3600 * 1000 };
 
-	UNUSED(state);
 	assert_int_equal(hash_check_clock_offset_ns(&agree), 0);
 	/* One peer is ahead and one is behind, so the local clock is the median. */
 	set_clock(2, HOURS_3);
@@ -150,31 +130,10 @@ median_clock_is_used(void **state)
 	assert_int_equal(hash_check_clock_offset_ns(&agree), NS_PER_S);
 }
 
-static void
-earlier_of_two_clocks_is_used(void **state)
+TEST(earlier_of_two_clocks_is_used)
 {
-	UNUSED(state);
 	set_clock(2, -60000);
 	assert_int_equal(hash_check_clock_offset_ns(&agree), -60000 * NS_PER_MS);
 	set_clock(2, 60000);
 	assert_int_equal(hash_check_clock_offset_ns(&agree), 0);
-}
-
-int
-main(void)
-{
-#define TEST(name) cmocka_unit_test_setup(name, setup)
-	const struct CMUnitTest tests[] = {
-		TEST(equal_digests_match),
-		TEST(mismatch_is_attributed_by_majority),
-		TEST(peer_ahead_of_leader_is_diverged),
-		TEST(peer_ahead_is_compared_after_catching_up),
-		TEST(unknown_digest_is_not_compared),
-		TEST(command_on_one_member_only_is_detected),
-		TEST(digests_before_restore_are_unknown),
-		TEST(median_clock_is_used),
-		TEST(earlier_of_two_clocks_is_used),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,12 +1,12 @@
 /* Tests the I/O shim's rules that are common to all versions of libraft. */
 #include "shim_node.h"
 
-static void
-new_leader_drops_acks_until_noop_is_stored(void **state)
+TEST_FIXTURE(setup, teardown);
+
+TEST(new_leader_drops_acks_until_noop_is_stored)
 {
 	raft_index last;
 
-	UNUSED(state);
 	node.log[0] = 1; /* an entry of an earlier term, not committed */
 	node.n_log = 1;
 	start(GUARD__COUNT);
@@ -28,12 +28,10 @@ new_leader_drops_acks_until_noop_is_stored(void **state)
 	assert_int_equal(node.n_noops, 1);
 }
 
-static void
-follower_acks_only_matched_entries(void **state)
+TEST(follower_acks_only_matched_entries)
 {
 	const struct raft_message *result;
 
-	UNUSED(state);
 	node.log[0] = node.log[1] = 2; /* a stale tail: entries 2 and 3 */
 	node.n_log = 2;
 	node.disk_term = 2;
@@ -49,12 +47,10 @@ follower_acks_only_matched_entries(void **state)
 	assert_int_equal(result->append_entries_result.last_log_index, 2);
 }
 
-static void
-matching_log_is_acked_in_full(void **state)
+TEST(matching_log_is_acked_in_full)
 {
 	const struct raft_message *result;
 
-	UNUSED(state);
 	start(GUARD__COUNT);
 	send_entries(2, 2, 1, 1, 3);
 	assert_int_equal(count_sent(RAFT_APPEND_ENTRIES_RESULT), 0);
@@ -64,10 +60,8 @@ matching_log_is_acked_in_full(void **state)
 	assert_int_equal(shim_rule_hits(node.guard, GUARD_CLAMP), 0);
 }
 
-static void
-second_proposal_is_busy(void **state)
+TEST(second_proposal_is_busy)
 {
-	UNUSED(state);
 	memset(&proposed, 0, sizeof(proposed));
 	start(GUARD__COUNT);
 	assert_int_equal(propose(8), ERR_NOTLEADER);
@@ -93,10 +87,8 @@ second_proposal_is_busy(void **state)
 	assert_int_equal(proposed.n, 2);
 }
 
-static void
-lost_leadership_gives_unknown_outcome(void **state)
+TEST(lost_leadership_gives_unknown_outcome)
 {
-	UNUSED(state);
 	memset(&proposed, 0, sizeof(proposed));
 	start(GUARD__COUNT);
 	win_election();
@@ -111,10 +103,8 @@ lost_leadership_gives_unknown_outcome(void **state)
 	assert_int_equal(propose(8), ERR_NOTLEADER);
 }
 
-static void
-failed_write_stops_node(void **state)
+TEST(failed_write_stops_node)
 {
-	UNUSED(state);
 	start(GUARD__COUNT);
 	win_election();
 	append_done(RAFT_NOSPACE);
@@ -129,10 +119,8 @@ failed_write_stops_node(void **state)
 	assert_int_equal(node.n_sent, 0);
 }
 
-static void
-failed_term_write_stops_node(void **state)
+TEST(failed_term_write_stops_node)
 {
-	UNUSED(state);
 	start(GUARD__COUNT);
 	node.set_term_status = RAFT_IOERR;
 	node.now += 2001;
@@ -141,12 +129,10 @@ failed_term_write_stops_node(void **state)
 	assert_non_null(strstr(node.died, "writing the term failed"));
 }
 
-static void
-transfer_waits_for_pending_writes(void **state)
+TEST(transfer_waits_for_pending_writes)
 {
 	struct raft_message message = { .type = RAFT_TIMEOUT_NOW };
 
-	UNUSED(state);
 	start(GUARD__COUNT);
 	send_entries(2, 2, 1, 1, 1);
 	message.timeout_now.term = 2;
@@ -160,12 +146,10 @@ transfer_waits_for_pending_writes(void **state)
 	assert_int_equal(raft_state(&node.raft), RAFT_CANDIDATE);
 }
 
-static void
-no_election_during_snapshot_install(void **state)
+TEST(no_election_during_snapshot_install)
 {
 	struct raft_message message = { .type = RAFT_REQUEST_VOTE };
 
-	UNUSED(state);
 	start(GUARD__COUNT);
 	send_snapshot(2, 2, 10, 2);
 	assert_non_null(node.put);
@@ -188,12 +172,10 @@ no_election_during_snapshot_install(void **state)
 	    ->append_entries_result.last_log_index, 10);
 }
 
-static void
-stale_result_is_not_sent_to_new_leader(void **state)
+TEST(stale_result_is_not_sent_to_new_leader)
 {
 	struct raft_message message = { .type = RAFT_REQUEST_VOTE };
 
-	UNUSED(state);
 	start(GUARD__COUNT);
 	send_entries(2, 2, 1, 1, 1);
 	message.request_vote.term = 5; /* raises our term */
@@ -209,10 +191,8 @@ stale_result_is_not_sent_to_new_leader(void **state)
 }
 
 /* After a failed send, a leader probes from the start of its log. */
-static void
-leader_of_an_older_term_is_rejected_at_every_index(void **state)
+TEST(leader_of_an_older_term_is_rejected_at_every_index)
 {
-	UNUSED(state);
 	node.disk_term = 5;
 	start(GUARD__COUNT);
 	for (raft_index prev = 0; prev < 3; prev++) {
@@ -227,12 +207,10 @@ leader_of_an_older_term_is_rejected_at_every_index(void **state)
 	}
 }
 
-static void
-dropped_result_frees_entries_once(void **state)
+TEST(dropped_result_frees_entries_once)
 {
 	unsigned n_blocks;
 
-	UNUSED(state);
 	start(GUARD__COUNT);
 	send_entries(2, 2, 1, 1, 0); /* the first message of a leader */
 	n_blocks = count_blocks();
@@ -260,13 +238,11 @@ start_with_snapshot(void)
 	assert_int_equal(raft_last_index(&node.raft), 10);
 }
 
-static void
-entries_covered_by_snapshot_are_skipped(void **state)
+TEST(entries_covered_by_snapshot_are_skipped)
 {
 	const struct raft_message *result;
 	unsigned n_blocks;
 
-	UNUSED(state);
 	start_with_snapshot();
 	send_entries(2, 2, 8, 2, 4);
 	assert_int_equal(raft_last_index(&node.raft), 12);
@@ -282,20 +258,16 @@ entries_covered_by_snapshot_are_skipped(void **state)
 	assert_int_equal(shim_rule_hits(node.guard, GUARD_SKIP_SNAPSHOT), 2);
 }
 
-static void
-leader_conflicting_with_snapshot_stops_node(void **state)
+TEST(leader_conflicting_with_snapshot_stops_node)
 {
-	UNUSED(state);
 	start_with_snapshot();
 	send_entries(2, 3, 8, 2, 4); /* there, entry 10 has term 3 */
 	assert_true(shim_is_dead(node.guard));
 	assert_int_equal(raft_last_index(&node.raft), 10);
 }
 
-static void
-no_snapshot_during_config_change(void **state)
+TEST(no_snapshot_during_config_change)
 {
-	UNUSED(state);
 	start(GUARD__COUNT);
 	assert_true(shim_can_snapshot(node.guard));
 	node.raft.configuration_uncommitted_index = 7;
@@ -303,12 +275,10 @@ no_snapshot_during_config_change(void **state)
 	node.raft.configuration_uncommitted_index = 0;
 }
 
-static void
-rejected_pre_vote_carries_own_term(void **state)
+TEST(rejected_pre_vote_carries_own_term)
 {
 	struct raft_message message = { .type = RAFT_REQUEST_VOTE };
 
-	UNUSED(state);
 	node.disk_term = 5;
 	start(GUARD__COUNT);
 	message.request_vote = (struct raft_request_vote){ .term = 3,
@@ -318,20 +288,16 @@ rejected_pre_vote_carries_own_term(void **state)
 	    ->request_vote_result.term, 5);
 }
 
-static void
-loaded_entries_have_no_batch(void **state)
+TEST(loaded_entries_have_no_batch)
 {
-	UNUSED(state);
 	start(GUARD__COUNT);
 	assert_null(shim_entry_at(&node.raft, 1)->batch);
 }
 
-static void
-rule_names_round_trip(void **state)
+TEST(rule_names_round_trip)
 {
 	enum shim_rule rule;
 
-	UNUSED(state);
 	for (unsigned i = 0; i < GUARD__COUNT; i++) {
 		assert_true(shim_rule_parse(
 		    shim_rule_name((enum shim_rule)i), &rule));
@@ -340,31 +306,4 @@ rule_names_round_trip(void **state)
 	}
 	assert_false(shim_rule_parse("noop", &rule));
 	start(GUARD__COUNT);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(new_leader_drops_acks_until_noop_is_stored),
-		TEST(follower_acks_only_matched_entries),
-		TEST(matching_log_is_acked_in_full),
-		TEST(second_proposal_is_busy),
-		TEST(lost_leadership_gives_unknown_outcome),
-		TEST(failed_write_stops_node),
-		TEST(failed_term_write_stops_node),
-		TEST(transfer_waits_for_pending_writes),
-		TEST(no_election_during_snapshot_install),
-		TEST(stale_result_is_not_sent_to_new_leader),
-		TEST(leader_of_an_older_term_is_rejected_at_every_index),
-		TEST(dropped_result_frees_entries_once),
-		TEST(entries_covered_by_snapshot_are_skipped),
-		TEST(leader_conflicting_with_snapshot_stops_node),
-		TEST(no_snapshot_during_config_change),
-		TEST(rejected_pre_vote_carries_own_term),
-		TEST(loaded_entries_have_no_batch),
-		TEST(rule_names_round_trip),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,10 +1,10 @@
 /* Tests the I/O shim's rules for libraft 0.15. */
 #include "shim_node.h"
 
-static void
-without_noop_rule_old_entry_commits(void **state)
+TEST_FIXTURE(setup, teardown);
+
+TEST(without_noop_rule_old_entry_commits)
 {
-	UNUSED(state);
 	node.log[0] = 1;
 	node.n_log = 1;
 	start(GUARD_NOOP);
@@ -14,10 +14,8 @@ without_noop_rule_old_entry_commits(void **state)
 	assert_int_equal(node.raft.commit_index, 2);
 }
 
-static void
-without_clamp_rule_stale_tail_is_acked(void **state)
+TEST(without_clamp_rule_stale_tail_is_acked)
 {
-	UNUSED(state);
 	node.log[0] = node.log[1] = 2;
 	node.n_log = 2;
 	node.disk_term = 2;
@@ -27,22 +25,18 @@ without_clamp_rule_stale_tail_is_acked(void **state)
 	    ->append_entries_result.last_log_index, 3);
 }
 
-static void
-unstartable_write_stops_node(void **state)
+TEST(unstartable_write_stops_node)
 {
-	UNUSED(state);
 	start(GUARD__COUNT);
 	node.append_status = RAFT_IOERR;
 	win_election();
 	assert_true(shim_is_dead(node.guard));
 }
 
-static void
-candidate_advertises_only_durable_log(void **state)
+TEST(candidate_advertises_only_durable_log)
 {
 	const struct raft_message *vote;
 
-	UNUSED(state);
 	start(GUARD__COUNT);
 	send_entries(2, 2, 1, 1, 2); /* 2 and 3 are in memory only */
 	let_election_start();
@@ -59,13 +53,11 @@ candidate_advertises_only_durable_log(void **state)
 	assert_int_equal(raft_state(&node.raft), RAFT_LEADER);
 }
 
-static void
-transfer_gets_no_second_vote(void **state)
+TEST(transfer_gets_no_second_vote)
 {
 	static struct raft_transfer transfer;
 	struct raft_message message = { .type = RAFT_REQUEST_VOTE };
 
-	UNUSED(state);
 	start(GUARD__COUNT);
 	win_election();
 	append_done(0);
@@ -86,10 +78,8 @@ transfer_gets_no_second_vote(void **state)
 	node.raft.transfer = NULL; /* lives in this function */
 }
 
-static void
-conflicting_old_snapshot_stops_node(void **state)
+TEST(conflicting_old_snapshot_stops_node)
 {
-	UNUSED(state);
 	node.log[0] = 3; /* never committed; index 2 was committed in term 2 */
 	node.n_log = 1;
 	node.disk_term = 3;
@@ -98,19 +88,4 @@ conflicting_old_snapshot_stops_node(void **state)
 	assert_true(shim_is_dead(node.guard));
 	assert_int_equal(shim_rule_hits(node.guard, GUARD_SNAPSHOT_TERM), 1);
 	assert_int_equal(count_sent(RAFT_APPEND_ENTRIES_RESULT), 0);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(without_noop_rule_old_entry_commits),
-		TEST(without_clamp_rule_stale_tail_is_acked),
-		TEST(unstartable_write_stops_node),
-		TEST(candidate_advertises_only_durable_log),
-		TEST(transfer_gets_no_second_vote),
-		TEST(conflicting_old_snapshot_stops_node),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

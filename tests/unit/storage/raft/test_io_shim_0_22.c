@@ -1,6 +1,8 @@
 /* Tests the I/O shim's rules for libraft 0.22. */
 #include "shim_node.h"
 
+TEST_FIXTURE(setup, teardown);
+
 /* Makes the member a leader whose no-op, entry 2, is on all members. */
 static void
 lead(void)
@@ -35,10 +37,8 @@ heartbeat(raft_index prev, raft_term prev_term, raft_index commit)
 	receive(&message, 2);
 }
 
-static void
-leader_commits_after_its_own_write(void **state)
+TEST(leader_commits_after_its_own_write)
 {
-	UNUSED(state);
 	lead();
 	assert_int_equal(propose(8), OK);
 	acknowledge(2, 3);
@@ -48,10 +48,8 @@ leader_commits_after_its_own_write(void **state)
 	assert_int_equal(node.n_applied, 1);
 }
 
-static void
-follower_commits_after_its_own_write(void **state)
+TEST(follower_commits_after_its_own_write)
 {
-	UNUSED(state);
 	start(GUARD__COUNT);
 	send_entries(2, 2, 1, 1, 2);
 	heartbeat(3, 2, 3);
@@ -63,10 +61,8 @@ follower_commits_after_its_own_write(void **state)
 	assert_int_equal(node.raft.commit_index, 3);
 }
 
-static void
-conflict_with_committed_entry_stops_node(void **state)
+TEST(conflict_with_committed_entry_stops_node)
 {
-	UNUSED(state);
 	start(GUARD__COUNT);
 	send_entries(2, 2, 1, 1, 1);
 	append_done(0);
@@ -75,10 +71,8 @@ conflict_with_committed_entry_stops_node(void **state)
 	assert_true(shim_is_dead(node.guard));
 }
 
-static void
-only_a_conflict_truncates_and_not_during_a_write(void **state)
+TEST(only_a_conflict_truncates_and_not_during_a_write)
 {
-	UNUSED(state);
 	start(GUARD__COUNT);
 	send_entries(2, 2, 1, 1, 2);
 	send_entries(3, 3, 1, 1, 1);
@@ -89,12 +83,10 @@ only_a_conflict_truncates_and_not_during_a_write(void **state)
 	assert_int_equal(shim_term_at(&node.raft, 2), 3);
 }
 
-static void
-repeated_vote_does_not_rewrite_the_term(void **state)
+TEST(repeated_vote_does_not_rewrite_the_term)
 {
 	struct raft_message message = { .type = RAFT_REQUEST_VOTE };
 
-	UNUSED(state);
 	start(GUARD__COUNT);
 	message.request_vote = (struct raft_request_vote){ .term = 2,
 		.candidate_id = 2, .last_log_index = 1, .last_log_term = 1 };
@@ -105,12 +97,10 @@ repeated_vote_does_not_rewrite_the_term(void **state)
 	assert_int_equal(count_sent(RAFT_REQUEST_VOTE_RESULT), 2);
 }
 
-static void
-late_pre_vote_result_keeps_the_term(void **state)
+TEST(late_pre_vote_result_keeps_the_term)
 {
 	struct raft_message message = { .type = RAFT_REQUEST_VOTE_RESULT };
 
-	UNUSED(state);
 	start(GUARD__COUNT);
 	message.request_vote_result.term = 2;
 	libraft_set_pre_vote(&message.request_vote_result, true);
@@ -118,12 +108,10 @@ late_pre_vote_result_keeps_the_term(void **state)
 	assert_int_equal(node.raft.current_term, 1);
 }
 
-static void
-follower_that_lost_its_log_gets_entries(void **state)
+TEST(follower_that_lost_its_log_gets_entries)
 {
 	raft_index match;
 
-	UNUSED(state);
 	lead();
 	node.n_sent = 0;
 	reject(2, 2, 1);
@@ -134,14 +122,12 @@ follower_that_lost_its_log_gets_entries(void **state)
 	assert_int_equal(last_sent(RAFT_APPEND_ENTRIES)->append_entries.n_entries, 1);
 }
 
-static void
-configuration_after_a_command_commits(void **state)
+TEST(configuration_after_a_command_commits)
 {
 	struct raft_message message = { .type = RAFT_APPEND_ENTRIES };
 	struct raft_entry *entries = raft_calloc(2, sizeof(*entries));
 	struct raft_buffer conf;
 
-	UNUSED(state);
 	start(GUARD__COUNT);
 	assert_int_equal(raft_configuration_encode(&node.raft.configuration, &conf), 0);
 	entries[0] = (struct raft_entry){ 2, RAFT_COMMAND, { conf.base, 8 }, conf.base };
@@ -157,10 +143,8 @@ configuration_after_a_command_commits(void **state)
 	assert_int_equal(libraft_conf_index(&node.raft), 3);
 }
 
-static void
-idle_follower_gets_the_next_entry_at_once(void **state)
+TEST(idle_follower_gets_the_next_entry_at_once)
 {
-	UNUSED(state);
 	lead();
 	for (int i = 0; i < 3; i++) {
 		node.now += 100;
@@ -177,19 +161,15 @@ idle_follower_gets_the_next_entry_at_once(void **state)
 	assert_int_not_equal(raft_state(&node.raft), RAFT_LEADER);
 }
 
-static void
-failed_send_does_not_fail_a_proposal(void **state)
+TEST(failed_send_does_not_fail_a_proposal)
 {
-	UNUSED(state);
 	lead();
 	node.send_status = RAFT_NOCONNECTION;
 	assert_int_equal(propose(8), OK);
 }
 
-static void
-rejection_of_an_old_term_names_the_last_index(void **state)
+TEST(rejection_of_an_old_term_names_the_last_index)
 {
-	UNUSED(state);
 	node.disk_term = 3;
 	start(GUARD__COUNT);
 	heartbeat(9, 2, 0);
@@ -197,10 +177,8 @@ rejection_of_an_old_term_names_the_last_index(void **state)
 	    ->append_entries_result.last_log_index, 1);
 }
 
-static void
-snapshot_is_read_once_for_a_follower(void **state)
+TEST(snapshot_is_read_once_for_a_follower)
 {
-	UNUSED(state);
 	start(GUARD__COUNT);
 	send_snapshot(2, 2, 10, 2);
 	node.put_cb(node.put, 0);
@@ -210,25 +188,4 @@ snapshot_is_read_once_for_a_follower(void **state)
 		reject(3, 10, 1);
 	assert_int_equal(node.n_snapshot_reads, 1);
 	assert_int_equal(shim_rule_hits(node.guard, GUARD_ONE_TRANSFER), 2);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(leader_commits_after_its_own_write),
-		TEST(follower_commits_after_its_own_write),
-		TEST(conflict_with_committed_entry_stops_node),
-		TEST(only_a_conflict_truncates_and_not_during_a_write),
-		TEST(repeated_vote_does_not_rewrite_the_term),
-		TEST(late_pre_vote_result_keeps_the_term),
-		TEST(follower_that_lost_its_log_gets_entries),
-		TEST(configuration_after_a_command_commits),
-		TEST(idle_follower_gets_the_next_entry_at_once),
-		TEST(failed_send_does_not_fail_a_proposal),
-		TEST(rejection_of_an_old_term_names_the_last_index),
-		TEST(snapshot_is_read_once_for_a_follower),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

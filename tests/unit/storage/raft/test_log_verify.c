@@ -1,16 +1,10 @@
 /* Tests corruption detection on log files in raft_uv's format. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "storage/raft/log_verify.h"
+#include "unit/harness.h"
 
 enum { OPEN_SIZE = 16384 };
 
@@ -30,6 +24,8 @@ teardown(void **state)
 	UNUSED(state);
 	return file_remove_tree(dir, NULL) == OK ? 0 : -1;
 }
+
+TEST_FIXTURE(setup, teardown);
 
 /* The closed segment that raft_uv writes for the first configuration of one
  * voter with the address "a". */
@@ -78,10 +74,8 @@ expect_damage(const char *file, const char *what)
 	assert_non_null(strstr(diag.text, "regentd rejoin"));
 }
 
-static void
-empty_and_intact_logs_pass(void **state)
+TEST(empty_and_intact_logs_pass)
 {
-	UNUSED(state);
 	assert_int_equal(scan_log(dir, NULL), OK);
 	write_file("0000000000000001-0000000000000001", first_segment,
 	    sizeof(first_segment));
@@ -91,46 +85,36 @@ empty_and_intact_logs_pass(void **state)
 	assert_int_equal(scan_log(dir, NULL), OK);
 }
 
-static void
-torn_last_write_passes(void **state)
+TEST(torn_last_write_passes)
 {
-	UNUSED(state);
 	write_open("open-1", 3, 8 + 2 * BATCH + 50);
 	write_open("open-2", 0, 0);
 	assert_int_equal(scan_log(dir, NULL), OK);
 }
 
-static void
-valid_batch_after_bad_one_is_corrupt(void **state)
+TEST(valid_batch_after_bad_one_is_corrupt)
 {
-	UNUSED(state);
 	write_open("open-1", 3, 8 + 1 * BATCH + 50);
 	expect_damage("open-1, byte 64", "followed by valid batches");
 }
 
-static void
-corrupt_header_is_detected(void **state)
+TEST(corrupt_header_is_detected)
 {
-	UNUSED(state);
 	write_open("open-1", 3, 8 + 8); /* the number of entries */
 	expect_damage("open-1, byte 8", "followed by valid batches");
 }
 
-static void
-valid_batch_in_next_file_is_corrupt(void **state)
+TEST(valid_batch_in_next_file_is_corrupt)
 {
-	UNUSED(state);
 	write_open("open-1", 2, 8 + 1 * BATCH + 50);
 	write_open("open-2", 1, 0);
 	expect_damage("open-1", "next file");
 }
 
-static void
-incomplete_closed_segment_is_corrupt(void **state)
+TEST(incomplete_closed_segment_is_corrupt)
 {
 	unsigned char bytes[sizeof(first_segment)];
 
-	UNUSED(state);
 	memcpy(bytes, first_segment, sizeof(bytes));
 	bytes[50] ^= 1;
 	write_file("0000000000000001-0000000000000001", bytes, sizeof(bytes));
@@ -142,12 +126,10 @@ incomplete_closed_segment_is_corrupt(void **state)
 	expect_damage("0000000000000002-0000000000000003", "fewer valid entries");
 }
 
-static void
-unknown_format_is_corrupt(void **state)
+TEST(unknown_format_is_corrupt)
 {
 	unsigned char bytes[sizeof(first_segment)];
 
-	UNUSED(state);
 	memcpy(bytes, first_segment, sizeof(bytes));
 	bytes[0] = 2;
 	write_file("0000000000000001-0000000000000001", bytes, sizeof(bytes));
@@ -164,12 +146,10 @@ newest_is(const char *name)
 	assert_string_equal(path + strlen(path) - strlen(name), name);
 }
 
-static void
-newest_snapshot_is_found_by_either_file(void **state)
+TEST(newest_snapshot_is_found_by_either_file)
 {
 	char path[PATH_MAX];
 
-	UNUSED(state);
 	scan_snapshot(dir, path);
 	assert_string_equal(path, "");
 	write_file("snapshot-1-512-9", "x", 1);
@@ -183,14 +163,12 @@ newest_snapshot_is_found_by_either_file(void **state)
 }
 
 /* An LZ4 frame with two blocks and a trailing checksum. */
-static void
-truncated_snapshot_is_corrupt(void **state)
+TEST(truncated_snapshot_is_corrupt)
 {
 	static const unsigned char frame[] = { 0x04, 0x22, 0x4d, 0x18, 0x64,
 		0x40, 0xa7, 3, 0, 0, 0x80, 'a', 'b', 'c', 2, 0, 0, 0x80, 'd',
 		'e', 0, 0, 0, 0, 1, 2, 3, 4 };
 
-	UNUSED(state);
 	for (size_t len = 7; len < sizeof(frame); len++) {
 		write_file("snapshot-1-512-9", frame, len);
 		expect_damage("snapshot-1-512-9", "is missing");
@@ -199,23 +177,4 @@ truncated_snapshot_is_corrupt(void **state)
 	assert_int_equal(scan_log(dir, NULL), OK);
 	write_file("snapshot-1-512-9", "another format", 14);
 	assert_int_equal(scan_log(dir, NULL), OK);
-}
-
-int
-main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-	const struct CMUnitTest tests[] = {
-		TEST(empty_and_intact_logs_pass),
-		TEST(torn_last_write_passes),
-		TEST(valid_batch_after_bad_one_is_corrupt),
-		TEST(corrupt_header_is_detected),
-		TEST(valid_batch_in_next_file_is_corrupt),
-		TEST(incomplete_closed_segment_is_corrupt),
-		TEST(unknown_format_is_corrupt),
-		TEST(newest_snapshot_is_found_by_either_file),
-		TEST(truncated_snapshot_is_corrupt),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

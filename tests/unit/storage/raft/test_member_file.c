@@ -1,17 +1,11 @@
 /* Tests the member file and the validation of peers' hellos. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "storage/raft/checksum_file.h"
 #include "storage/raft/member_file.h"
+#include "unit/harness.h"
 
 static const unsigned char cluster_id[CLUSTER_ID_SIZE] = "the cluster's id";
 static char dir[64];
@@ -42,6 +36,8 @@ teardown(void **state)
 	member_fini(&member);
 	return file_remove_tree(dir, NULL) == OK ? 0 : -1;
 }
+
+TEST_FIXTURE(setup, teardown);
 
 static enum err
 check(bool *ret_changed, struct diag *diag)
@@ -81,12 +77,10 @@ expect_lost(const char *why)
 	expect(ERR_STALE, why);
 }
 
-static void
-member_file_round_trips(void **state)
+TEST(member_file_round_trips)
 {
 	struct member loaded;
 
-	UNUSED(state);
 	meet();
 	assert_true(member_record_acked(&member, 2, 77));
 	assert_false(member_record_acked(&member, 2, 76));
@@ -104,12 +98,10 @@ member_file_round_trips(void **state)
 	assert_int_equal(loaded.phase, MEMBER_REJOINING);
 }
 
-static void
-acked_indexes_are_saved_separately(void **state)
+TEST(acked_indexes_are_saved_separately)
 {
 	struct member loaded;
 
-	UNUSED(state);
 	meet();
 	assert_int_equal(member_save(&member, NULL), OK);
 	assert_true(member_record_acked(&member, 2, 77));
@@ -124,13 +116,11 @@ acked_indexes_are_saved_separately(void **state)
 	assert_int_equal(loaded.peers[0].acked, 0);
 }
 
-static void
-forced_recovery_invalidates_peers(void **state)
+TEST(forced_recovery_invalidates_peers)
 {
 	struct member loaded;
 	struct diag diag = { 0 };
 
-	UNUSED(state);
 	meet();
 	member_mark_sole_survivor(&member);
 	assert_int_equal(member_save(&member, NULL), OK);
@@ -143,10 +133,8 @@ forced_recovery_invalidates_peers(void **state)
 	assert_int_equal(check(&(bool){ false }, NULL), OK);
 }
 
-static void
-removed_id_can_be_reused(void **state)
+TEST(removed_id_can_be_reused)
 {
-	UNUSED(state);
 	meet();
 	claim.incarnation[0] ^= 1;
 	assert_int_equal(check(&(bool){ false }, NULL), ERR_CONFLICT);
@@ -155,14 +143,12 @@ removed_id_can_be_reused(void **state)
 	assert_int_equal(check(&(bool){ false }, NULL), OK);
 }
 
-static void
-member_list_round_trips(void **state)
+TEST(member_list_round_trips)
 {
 	const struct cluster_peer group[] = { { 1, "a:1" }, { 7, "[::1]:2" } };
 	struct cluster_peer loaded[CLUSTER_MEMBERS_MAX];
 	char path[80];
 
-	UNUSED(state);
 	assert_int_equal(member_load_group(dir, loaded), 0);
 	assert_int_equal(member_save_group(dir, group, 2, NULL), OK);
 	assert_int_equal(member_load_group(dir, loaded), 2);
@@ -174,14 +160,12 @@ member_list_round_trips(void **state)
 	assert_int_equal(member_load_group(dir, loaded), 0);
 }
 
-static void
-bit_flip_is_detected(void **state)
+TEST(bit_flip_is_detected)
 {
 	struct buf bytes = { 0 };
 	struct member loaded;
 	char path[80];
 
-	UNUSED(state);
 	meet();
 	assert_int_equal(member_save(&member, NULL), OK);
 	snprintf(path, sizeof(path), "%s/member", dir);
@@ -196,14 +180,12 @@ bit_flip_is_detected(void **state)
 	buf_fini(&bytes);
 }
 
-static void
-uninitialized_directory_is_refused(void **state)
+TEST(uninitialized_directory_is_refused)
 {
 	struct member loaded;
 	struct diag diag = { 0 };
 	char path[80];
 
-	UNUSED(state);
 	assert_int_equal(member_load(&loaded, dir, &diag), ERR_REFUSED);
 	assert_non_null(strstr(diag.text, "not initialized"));
 	snprintf(path, sizeof(path), "%s/raft", dir);
@@ -216,8 +198,7 @@ uninitialized_directory_is_refused(void **state)
 #define ZEROS "00000000000000000000000000000000"
 #define REST "incarnation " ZEROS "\nstarts 1\nlives " ZEROS ZEROS ZEROS ZEROS "\nphase 0 0\n"
 
-static void
-damaged_file_is_reported(void **state)
+TEST(damaged_file_is_reported)
 {
 	static const char *const texts[] = {
 		"", "regent-member 1\n", "regent-member 1\ncluster x\nid 1\n",
@@ -227,7 +208,6 @@ damaged_file_is_reported(void **state)
 	struct member loaded;
 	char path[80];
 
-	UNUSED(state);
 	snprintf(path, sizeof(path), "%s/member", dir);
 	for (size_t i = 0; i < ARRAY_LEN(texts); i++) {
 		struct buf text = { 0 };
@@ -242,12 +222,10 @@ damaged_file_is_reported(void **state)
 	assert_int_equal(member_load(&loaded, dir, NULL), ERR_VERSION);
 }
 
-static void
-starts_are_counted_and_directory_is_locked(void **state)
+TEST(starts_are_counted_and_directory_is_locked)
 {
 	struct member second;
 
-	UNUSED(state);
 	assert_int_equal(member_start(&member, NULL), OK);
 	assert_int_equal(member_load(&second, dir, NULL), OK);
 	assert_int_equal(second.starts, 1);
@@ -258,12 +236,10 @@ starts_are_counted_and_directory_is_locked(void **state)
 	member_fini(&second);
 }
 
-static void
-restarted_peer_is_accepted(void **state)
+TEST(restarted_peer_is_accepted)
 {
 	bool changed;
 
-	UNUSED(state);
 	meet();
 	assert_int_equal(check(&changed, NULL), OK); /* a new connection */
 	assert_false(changed);
@@ -273,72 +249,18 @@ restarted_peer_is_accepted(void **state)
 	assert_true(changed);
 }
 
-/* A clone that restarted often has a new start count, but lacks the run that
- * peers saw. */
-static void
-often_started_clone_must_resync(void **state)
+TEST(other_cluster_is_refused)
 {
-	UNUSED(state);
-	memcpy(claim.recent_runs[0], claim.run, MEMBER_RUN_PREFIX_SIZE);
-	meet();
-	claim.starts += 2;
-	memset(claim.run, 9, sizeof(claim.run));
-	memset(claim.recent_runs, 9, sizeof(claim.recent_runs));
-	expect_lost("older copy");
-	memset(claim.recent_runs[2], 8, MEMBER_RUN_PREFIX_SIZE);
-	assert_int_equal(check(&(bool){ false }, NULL), OK);
-}
-
-/* The peer's host was replaced and has another address. */
-static void
-empty_log_with_other_cluster_id_must_resync(void **state)
-{
-	UNUSED(state);
-	meet();
 	claim.cluster_id[0] ^= 1;
 	expect_refused("another cluster");
-	claim.last_index = 1;
-	expect_lost("reinitialized");
-}
-
-static void
-other_cluster_is_refused(void **state)
-{
-	UNUSED(state);
-	claim.cluster_id[0] ^= 1;
-	expect_refused("another cluster");
-}
-
-static void
-wrong_destination_id_is_refused(void **state)
-{
-	UNUSED(state);
-	claim.to = 3;
-	expect_refused("expected to reach member 3");
-}
-
-static void
-wiped_disk_must_resync(void **state)
-{
-	UNUSED(state);
-	meet();
-	claim.incarnation[0] ^= 1;
-	claim.starts = 1;
-	expect(ERR_CONFLICT, "reinitialized"); /* or the local disk is old */
-	claim.rejoining = true;
-	meet();
-	claim.rejoining = false; /* it has caught up */
-	assert_int_equal(check(&(bool){ false }, NULL), OK);
 }
 
 /* While this member was down, the peer was removed and a new host was added
  * under its id. */
-static void
-peer_added_by_newer_configuration_is_accepted(void **state)
+TEST(peer_added_by_newer_configuration_is_accepted)
 {
 	bool changed;
 
-	UNUSED(state);
 	meet();
 	memset(claim.incarnation, 9, sizeof(claim.incarnation));
 	claim.starts = 1;
@@ -351,19 +273,57 @@ peer_added_by_newer_configuration_is_accepted(void **state)
 	assert_int_equal(check(&changed, NULL), OK);
 }
 
-static void
-restored_disk_must_resync(void **state)
+/* A clone that restarted often has a new start count, but lacks the run that
+ * peers saw. */
+TEST(often_started_clone_must_resync)
 {
-	UNUSED(state);
+	memcpy(claim.recent_runs[0], claim.run, MEMBER_RUN_PREFIX_SIZE);
+	meet();
+	claim.starts += 2;
+	memset(claim.run, 9, sizeof(claim.run));
+	memset(claim.recent_runs, 9, sizeof(claim.recent_runs));
+	expect_lost("older copy");
+	memset(claim.recent_runs[2], 8, MEMBER_RUN_PREFIX_SIZE);
+	assert_int_equal(check(&(bool){ false }, NULL), OK);
+}
+
+/* The peer's host was replaced and has another address. */
+TEST(empty_log_with_other_cluster_id_must_resync)
+{
+	meet();
+	claim.cluster_id[0] ^= 1;
+	expect_refused("another cluster");
+	claim.last_index = 1;
+	expect_lost("reinitialized");
+}
+
+TEST(wrong_destination_id_is_refused)
+{
+	claim.to = 3;
+	expect_refused("expected to reach member 3");
+}
+
+TEST(wiped_disk_must_resync)
+{
+	meet();
+	claim.incarnation[0] ^= 1;
+	claim.starts = 1;
+	expect(ERR_CONFLICT, "reinitialized"); /* or the local disk is old */
+	claim.rejoining = true;
+	meet();
+	claim.rejoining = false; /* it has caught up */
+	assert_int_equal(check(&(bool){ false }, NULL), OK);
+}
+
+TEST(restored_disk_must_resync)
+{
 	meet();
 	claim.starts = 4;
 	expect_lost("older copy");
 }
 
-static void
-duplicate_process_is_refused(void **state)
+TEST(duplicate_process_is_refused)
 {
-	UNUSED(state);
 	meet();
 	memset(claim.run, 9, sizeof(claim.run));
 	connected = true;
@@ -373,10 +333,8 @@ duplicate_process_is_refused(void **state)
 	expect_lost("older copy");
 }
 
-static void
-log_shorter_than_acked_must_resync(void **state)
+TEST(log_shorter_than_acked_must_resync)
 {
-	UNUSED(state);
 	meet();
 	member_record_acked(&member, 2, 100);
 	claim.last_index = 99;
@@ -388,33 +346,4 @@ log_shorter_than_acked_must_resync(void **state)
 	claim.last_index = 100;
 	claim.starts++;
 	assert_int_equal(check(&(bool){ false }, NULL), OK);
-}
-
-int
-main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-	const struct CMUnitTest tests[] = {
-		TEST(member_file_round_trips),
-		TEST(acked_indexes_are_saved_separately),
-		TEST(forced_recovery_invalidates_peers),
-		TEST(removed_id_can_be_reused),
-		TEST(member_list_round_trips),
-		TEST(bit_flip_is_detected),
-		TEST(uninitialized_directory_is_refused),
-		TEST(damaged_file_is_reported),
-		TEST(starts_are_counted_and_directory_is_locked),
-		TEST(restarted_peer_is_accepted),
-		TEST(other_cluster_is_refused),
-		TEST(peer_added_by_newer_configuration_is_accepted),
-		TEST(often_started_clone_must_resync),
-		TEST(empty_log_with_other_cluster_id_must_resync),
-		TEST(wrong_destination_id_is_refused),
-		TEST(wiped_disk_must_resync),
-		TEST(restored_disk_must_resync),
-		TEST(duplicate_process_is_refused),
-		TEST(log_shorter_than_acked_must_resync),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

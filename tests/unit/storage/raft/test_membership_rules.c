@@ -1,15 +1,9 @@
 /* Tests the safety checks for membership changes. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include <stdio.h>
 #include <string.h>
 
 #include "storage/raft/membership_rules.h"
+#include "unit/harness.h"
 
 static struct cluster_status group;
 static struct diag diag;
@@ -31,6 +25,8 @@ setup(void **state)
 	return 0;
 }
 
+TEST_FIXTURE(setup, NULL);
+
 static void
 newcomer(enum cluster_suffrage part, uint64_t last_index)
 {
@@ -48,10 +44,8 @@ add(uint64_t id, const char *address, bool local)
 	return membership_check_add(&group, &peer, local, &diag);
 }
 
-static void
-id_and_address_must_be_unique(void **state)
+TEST(id_and_address_must_be_unique)
 {
-	UNUSED(state);
 	assert_int_equal(add(4, "127.0.0.1:7004", true), OK);
 	assert_int_equal(add(4, "10.0.0.4:7414", false), OK);
 	assert_int_equal(add(4, "10.0.0.4:7414", true), ERR_INVAL);
@@ -65,10 +59,8 @@ id_and_address_must_be_unique(void **state)
 	assert_int_equal(add(99, "127.0.0.1:7099", true), ERR_LIMIT);
 }
 
-static void
-removal_that_breaks_quorum_is_refused(void **state)
+TEST(removal_that_breaks_quorum_is_refused)
 {
-	UNUSED(state);
 	assert_int_equal(membership_check_remove(&group, 3, &diag), OK);
 	assert_int_equal(membership_check_remove(&group, 9, &diag), ERR_NOTFOUND);
 	group.members[1].connected = false;
@@ -85,10 +77,8 @@ removal_that_breaks_quorum_is_refused(void **state)
 	assert_non_null(strstr(diag.text, "the last voter"));
 }
 
-static void
-diverged_or_rejoining_member_is_unavailable(void **state)
+TEST(diverged_or_rejoining_member_is_unavailable)
 {
-	UNUSED(state);
 	group.members[1].rejoining = true;
 	assert_int_equal(membership_check_remove(&group, 3, &diag), ERR_REFUSED);
 	assert_int_equal(membership_check_leader(&group, 2, &diag), ERR_REFUSED);
@@ -98,10 +88,8 @@ diverged_or_rejoining_member_is_unavailable(void **state)
 	assert_int_equal(membership_best_successor(&group), 3);
 }
 
-static void
-successor_has_longest_log(void **state)
+TEST(successor_has_longest_log)
 {
-	UNUSED(state);
 	group.members[1].last_index = 8000;
 	assert_int_equal(membership_best_successor(&group), 3);
 	group.members[2].connected = false;
@@ -114,13 +102,11 @@ successor_has_longest_log(void **state)
 	assert_int_equal(membership_check_leader(&group, 5, &diag), ERR_NOTFOUND);
 }
 
-static void
-new_member_becomes_learner_then_voter(void **state)
+TEST(new_member_becomes_learner_then_voter)
 {
 	enum cluster_suffrage part;
 	uint64_t id;
 
-	UNUSED(state);
 	assert_false(membership_next_promotion(&group, &id, &part));
 	newcomer(CLUSTER_SPARE, 0);
 	group.members[3].connected = false;
@@ -138,13 +124,11 @@ new_member_becomes_learner_then_voter(void **state)
 	assert_false(membership_next_promotion(&group, &id, &part));
 }
 
-static void
-promotion_that_breaks_quorum_is_refused(void **state)
+TEST(promotion_that_breaks_quorum_is_refused)
 {
 	enum cluster_suffrage part;
 	uint64_t id;
 
-	UNUSED(state);
 	newcomer(CLUSTER_LEARNER, 9000);
 	group.members[1].connected = false;
 	assert_true(membership_next_promotion(&group, &id, &part)); /* 3 of 4 */
@@ -154,30 +138,11 @@ promotion_that_breaks_quorum_is_refused(void **state)
 
 /* Member 2 was promoted without its own acknowledgment, and member 3 is to be
  * removed. */
-static void
-change_waits_for_configuration_to_replicate(void **state)
+TEST(change_waits_for_configuration_to_replicate)
 {
-	UNUSED(state);
 	group.members[1].last_index = 8999;
 	assert_true(membership_config_replicated(&group, 0, 9000));
 	assert_false(membership_config_replicated(&group, 3, 9000));
 	group.members[1].last_index = 9000;
 	assert_true(membership_config_replicated(&group, 3, 9000));
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-#define TEST(name) cmocka_unit_test_setup(name, setup)
-		TEST(id_and_address_must_be_unique),
-		TEST(removal_that_breaks_quorum_is_refused),
-		TEST(diverged_or_rejoining_member_is_unavailable),
-		TEST(successor_has_longest_log),
-		TEST(new_member_becomes_learner_then_voter),
-		TEST(promotion_that_breaks_quorum_is_refused),
-		TEST(change_waits_for_configuration_to_replicate),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

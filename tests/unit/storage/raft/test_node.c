@@ -1,12 +1,5 @@
 /* Multi-process Raft tests on loopback, under load, with crashes, restarts,
  * lagging followers and damaged disks. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include <arpa/inet.h>
 #include <dirent.h>
 #include <fcntl.h>
@@ -22,6 +15,7 @@
 
 #include "node.h"
 #include "unit/storage/raft/reserved_port.h"
+#include "unit/harness.h"
 
 enum {
 	N = NODES_MAX,
@@ -268,12 +262,12 @@ teardown(void **state)
 	return file_remove_tree(node_base, NULL) == OK ? 0 : -1;
 }
 
-static void
-leader_crashes_lose_no_acked_command(void **state)
+TEST_FIXTURE(setup, teardown);
+
+TEST(leader_crashes_lose_no_acked_command)
 {
 	unsigned n_reads = 0;
 
-	UNUSED(state);
 	for (unsigned i = 0; i < node_count; i++)
 		start_node(i);
 	for (int round = 0; round < 5; round++) {
@@ -295,12 +289,10 @@ leader_crashes_lose_no_acked_command(void **state)
 }
 
 /* Another member may be the leader by then and have acknowledged writes. */
-static void
-isolated_leader_serves_no_read(void **state)
+TEST(isolated_leader_serves_no_read)
 {
 	unsigned before, cut_off;
 
-	UNUSED(state);
 	for (unsigned i = 0; i < node_count; i++)
 		start_node(i);
 	WAIT_FOR(leader() >= 0);
@@ -320,12 +312,10 @@ isolated_leader_serves_no_read(void **state)
 	    read_status((uint64_t)leader() + 1).n_reads > before);
 }
 
-static void
-lagging_follower_gets_snapshot(void **state)
+TEST(lagging_follower_gets_snapshot)
 {
 	unsigned away = 0;
 
-	UNUSED(state);
 	node_load.snapshot_entries = 40;
 	node_load.snapshot_trailing = 10;
 	node_load.padding = 3000; /* so that the snapshot needs many frames */
@@ -342,10 +332,8 @@ lagging_follower_gets_snapshot(void **state)
 	check_all();
 }
 
-static void
-full_cluster_crash_loses_nothing(void **state)
+TEST(full_cluster_crash_loses_nothing)
 {
-	UNUSED(state);
 	for (unsigned i = 0; i < node_count; i++)
 		start_node(i);
 	wait_for_progress(100);
@@ -357,12 +345,10 @@ full_cluster_crash_loses_nothing(void **state)
 	check_all();
 }
 
-static void
-member_shuts_down_gracefully(void **state)
+TEST(member_shuts_down_gracefully)
 {
 	int status;
 
-	UNUSED(state);
 	for (unsigned i = 0; i < node_count; i++)
 		start_node(i);
 	wait_for_progress(20);
@@ -375,14 +361,12 @@ member_shuts_down_gracefully(void **state)
 	check_all();
 }
 
-static void
-stalled_leader_is_replaced(void **state)
+TEST(stalled_leader_is_replaced)
 {
 	char hang[256];
 	unsigned old;
 	int status;
 
-	UNUSED(state);
 	for (unsigned i = 0; i < node_count; i++)
 		start_node(i);
 	wait_for_progress(20);
@@ -417,12 +401,10 @@ expect_resync(unsigned i, const char *why)
 	WAIT_FOR(has_log_line(i + 1, "votes again"));
 }
 
-static void
-wiped_member_resynchronizes(void **state)
+TEST(wiped_member_resynchronizes)
 {
 	char dir[256];
 
-	UNUSED(state);
 	for (unsigned i = 0; i < node_count; i++)
 		start_node(i);
 	wait_for_progress(50);
@@ -439,12 +421,10 @@ wiped_member_resynchronizes(void **state)
 	check_all();
 }
 
-static void
-diverged_member_resynchronizes(void **state)
+TEST(diverged_member_resynchronizes)
 {
 	char twist[256];
 
-	UNUSED(state);
 	for (unsigned i = 0; i < node_count; i++)
 		start_node(i);
 	wait_for_progress(50);
@@ -491,13 +471,11 @@ copy_node(uint64_t id, const char *sub, bool back)
 	closedir(handle);
 }
 
-static void
-restored_disk_resynchronizes(void **state)
+TEST(restored_disk_resynchronizes)
 {
 	char dir[256];
 	uint64_t applied;
 
-	UNUSED(state);
 	for (unsigned i = 0; i < node_count; i++)
 		start_node(i);
 	wait_for_progress(20);
@@ -519,10 +497,8 @@ restored_disk_resynchronizes(void **state)
 	check_all();
 }
 
-static void
-single_member_becomes_leader(void **state)
+TEST_WITH(single_member_becomes_leader, setup_one, teardown)
 {
-	UNUSED(state);
 	start_node(0);
 	wait_for_progress(100);
 	kill_node(0);
@@ -531,10 +507,8 @@ single_member_becomes_leader(void **state)
 	check_all();
 }
 
-static void
-full_queue_is_reported_and_drained(void **state)
+TEST_WITH(full_queue_is_reported_and_drained, setup_one, teardown)
 {
-	UNUSED(state);
 	node_load.extra_outstanding = CLUSTER_QUEUE_MAX;
 	start_node(0);
 	WAIT_FOR(has_log_line(1, "queue is full"));
@@ -570,10 +544,8 @@ damage_open_segment(uint64_t id)
 	close(fd);
 }
 
-static void
-corrupt_log_refuses_to_start(void **state)
+TEST_WITH(corrupt_log_refuses_to_start, setup_one, teardown)
 {
-	UNUSED(state);
 	start_node(0);
 	wait_for_progress(100);
 	kill_node(0);
@@ -601,12 +573,10 @@ try_start(uint64_t id, const char *sub, uint64_t applied)
 	return (enum err)WEXITSTATUS(status);
 }
 
-static void
-log_behind_applied_index_refuses_to_start(void **state)
+TEST(log_behind_applied_index_refuses_to_start)
 {
 	struct buf error_text = { 0 };
 
-	UNUSED(state);
 	assert_int_equal(try_start(1, "1", 1000), ERR_CORRUPT);
 	read_file(1, "error", &error_text);
 	assert_non_null(strstr(buf_cstr(&error_text), "entry 1000 was applied"));
@@ -614,10 +584,8 @@ log_behind_applied_index_refuses_to_start(void **state)
 	buf_fini(&error_text);
 }
 
-static void
-wrong_directory_refuses_to_start(void **state)
+TEST(wrong_directory_refuses_to_start)
 {
-	UNUSED(state);
 	assert_int_equal(try_start(1, "nowhere", 0), ERR_REFUSED);
 	assert_int_equal(try_start(1, "2", 0), ERR_REFUSED);
 }
@@ -625,27 +593,7 @@ wrong_directory_refuses_to_start(void **state)
 int
 main(int argc, char **argv)
 {
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-#define TEST_ONE(name) \
-	cmocka_unit_test_setup_teardown(name, setup_one, teardown)
-	const struct CMUnitTest tests[] = {
-		TEST(leader_crashes_lose_no_acked_command),
-		TEST(isolated_leader_serves_no_read),
-		TEST(lagging_follower_gets_snapshot),
-		TEST(full_cluster_crash_loses_nothing),
-		TEST(member_shuts_down_gracefully),
-		TEST(stalled_leader_is_replaced),
-		TEST(wiped_member_resynchronizes),
-		TEST(diverged_member_resynchronizes),
-		TEST(restored_disk_resynchronizes),
-		TEST_ONE(single_member_becomes_leader),
-		TEST_ONE(full_queue_is_reported_and_drained),
-		TEST_ONE(corrupt_log_refuses_to_start),
-		TEST(log_behind_applied_index_refuses_to_start),
-		TEST(wrong_directory_refuses_to_start),
-	};
-
 	if (argc > 1)
 		cmocka_set_test_filter(argv[1]);
-	return cmocka_run_group_tests(tests, NULL, NULL);
+	return harness_run();
 }

@@ -1,16 +1,10 @@
 /* Tests when a member that lost its disk may follow and vote again. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include <string.h>
 
 #include "base/base.h"
 #include "fake_log.h"
 #include "storage/raft/rejoin.h"
+#include "unit/harness.h"
 
 static struct rejoin rejoin;
 static struct raft raft;
@@ -38,6 +32,8 @@ setup(void **state)
 	return 0;
 }
 
+TEST_FIXTURE(setup, NULL);
+
 static void
 receive_status(unsigned i, bool whole, raft_term term, raft_index last_index)
 {
@@ -61,10 +57,8 @@ is_blocked(unsigned short type, raft_term term, raft_id candidate)
 	return rejoin_blocks_message(&rejoin, &message);
 }
 
-static void
-messages_are_dropped_until_terms_are_known(void **state)
+TEST(messages_are_dropped_until_terms_are_known)
 {
-	UNUSED(state);
 	assert_false(rejoin_step(&rejoin, &raft, others, 2));
 	assert_true(is_blocked(RAFT_APPEND_ENTRIES, 9, 0));
 	receive_status(0, true, 6, 9);
@@ -83,10 +77,8 @@ messages_are_dropped_until_terms_are_known(void **state)
 	assert_true(is_blocked(RAFT_REQUEST_VOTE, 8, 1));
 }
 
-static void
-votes_after_catching_up(void **state)
+TEST(votes_after_catching_up)
 {
-	UNUSED(state);
 	receive_status(0, true, 7, 10);
 	receive_status(1, true, 7, 4);
 	assert_false(rejoin_step(&rejoin, &raft, others, 2));
@@ -102,10 +94,8 @@ votes_after_catching_up(void **state)
 	assert_false(is_blocked(RAFT_REQUEST_VOTE, 8, 1));
 }
 
-static void
-of_five_needs_three_to_follow_and_all_to_vote(void **state)
+TEST(of_five_needs_three_to_follow_and_all_to_vote)
 {
-	UNUSED(state);
 	raft.commit_index = 10;
 	receive_status(0, true, 7, 10);
 	receive_status(1, true, 7, 10);
@@ -120,12 +110,10 @@ of_five_needs_three_to_follow_and_all_to_vote(void **state)
 }
 
 /* A permanently lost peer would otherwise block the rejoin forever. */
-static void
-non_voter_need_not_wait_for_all_peers(void **state)
+TEST(non_voter_need_not_wait_for_all_peers)
 {
 	struct raft_server self = { .id = 9, .role = RAFT_STANDBY };
 
-	UNUSED(state);
 	raft.id = 9;
 	raft.configuration = (struct raft_configuration){ &self, 1 };
 	raft.commit_index = 10;
@@ -142,20 +130,16 @@ non_voter_need_not_wait_for_all_peers(void **state)
 	assert_true(rejoin_step(&rejoin, &raft, others, 3));
 }
 
-static void
-only_peer_gets_the_vote(void **state)
+TEST(only_peer_gets_the_vote)
 {
-	UNUSED(state);
 	receive_status(0, true, 7, 10);
 	assert_false(rejoin_step(&rejoin, &raft, others, 1));
 	assert_int_equal(rejoin.phase, REJOIN_CATCHING_UP);
 	assert_false(is_blocked(RAFT_REQUEST_VOTE, 8, 1));
 }
 
-static void
-sole_survivor_gets_the_vote(void **state)
+TEST(sole_survivor_gets_the_vote)
 {
-	UNUSED(state);
 	receive_status(0, true, 7, 10);
 	receive_status(1, false, 1, 1);
 	others[0].sole_survivor = true;
@@ -163,20 +147,4 @@ sole_survivor_gets_the_vote(void **state)
 	assert_int_equal(rejoin.phase, REJOIN_CATCHING_UP);
 	assert_false(is_blocked(RAFT_REQUEST_VOTE, 8, 1));
 	assert_true(is_blocked(RAFT_REQUEST_VOTE, 8, 2));
-}
-
-int
-main(void)
-{
-#define TEST(name) cmocka_unit_test_setup(name, setup)
-	const struct CMUnitTest tests[] = {
-		TEST(messages_are_dropped_until_terms_are_known),
-		TEST(votes_after_catching_up),
-		TEST(of_five_needs_three_to_follow_and_all_to_vote),
-		TEST(non_voter_need_not_wait_for_all_peers),
-		TEST(only_peer_gets_the_vote),
-		TEST(sole_survivor_gets_the_vote),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,11 +1,4 @@
 /* Tests recovery from interrupted log truncations, and a complete one with raft_uv. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -14,6 +7,7 @@
 #include "storage/raft/truncate.h"
 #include "storage/raft/disk.h"
 #include "storage/raft/log_verify.h"
+#include "unit/harness.h"
 
 static char dir[64];
 
@@ -31,6 +25,8 @@ teardown(void **state)
 	UNUSED(state);
 	return file_remove_tree(dir, NULL) == OK ? 0 : -1;
 }
+
+TEST_FIXTURE(setup, teardown);
 
 static bool
 file_is_present(const char *name)
@@ -78,40 +74,32 @@ expect_lasts(const unsigned lasts[], size_t n)
 	expect_lasts((const unsigned[]){ __VA_ARGS__ }, \
 	    ARRAY_LEN(((const unsigned[]){ __VA_ARGS__ })))
 
-static void
-new_segment_is_deleted_if_original_exists(void **state)
+TEST(new_segment_is_deleted_if_original_exists)
 {
-	UNUSED(state);
 	PUT({ 1, 10 }, { 11, 14 }, { 11, 20 }, { 21, 30 });
 	assert_int_equal(truncation_begin(dir, 15, NULL), OK);
 	assert_int_equal(truncation_recover(dir, NULL), OK);
 	EXPECT(10, 20, 30);
 }
 
-static void
-segments_after_gap_are_deleted(void **state)
+TEST(segments_after_gap_are_deleted)
 {
-	UNUSED(state);
 	PUT({ 1, 10 }, { 11, 14 }, { 21, 30 }, { 31, 40 });
 	assert_int_equal(truncation_begin(dir, 15, NULL), OK);
 	assert_int_equal(truncation_recover(dir, NULL), OK);
 	EXPECT(10, 14);
 }
 
-static void
-truncation_at_segment_boundary_is_clean(void **state)
+TEST(truncation_at_segment_boundary_is_clean)
 {
-	UNUSED(state);
 	PUT({ 1, 10 }, { 21, 30 });
 	assert_int_equal(truncation_begin(dir, 11, NULL), OK);
 	assert_int_equal(truncation_recover(dir, NULL), OK);
 	EXPECT(10);
 }
 
-static void
-appends_after_truncation_are_kept(void **state)
+TEST(appends_after_truncation_are_kept)
 {
-	UNUSED(state);
 	PUT({ 1, 10 }, { 11, 14 }, { 15, 30 }, { 31, 40 });
 	assert_int_equal(truncation_begin(dir, 15, NULL), OK);
 	assert_int_equal(truncation_recover(dir, NULL), OK);
@@ -119,10 +107,8 @@ appends_after_truncation_are_kept(void **state)
 }
 
 /* A missing segment is corruption, which other checks report. */
-static void
-nothing_is_deleted_without_intent_file(void **state)
+TEST(nothing_is_deleted_without_intent_file)
 {
-	UNUSED(state);
 	PUT({ 1, 10 }, { 11, 14 }, { 11, 20 }, { 31, 40 });
 	assert_int_equal(truncation_recover(dir, NULL), OK);
 	EXPECT(10, 14, 20, 40);
@@ -167,8 +153,7 @@ on_closed(struct raft_io *io)
 	UNUSED(io);
 }
 
-static void
-intent_file_lasts_until_next_append(void **state)
+TEST(intent_file_lasts_until_next_append)
 {
 	const struct vote vote = { .term = 1 };
 	struct raft_snapshot *snapshot;
@@ -180,7 +165,6 @@ intent_file_lasts_until_next_append(void **state)
 	raft_index start;
 	size_t n;
 
-	UNUSED(state);
 	assert_int_equal(uv_loop_init(&loop), 0);
 	assert_int_equal(disk_init(&disk, &loop, dir, &vote, NULL), OK);
 	assert_int_equal(disk.io.init(&disk.io, 1, "a"), 0);
@@ -196,20 +180,4 @@ intent_file_lasts_until_next_append(void **state)
 	uv_run(&loop, UV_RUN_DEFAULT);
 	disk_fini(&disk);
 	assert_int_equal(uv_loop_close(&loop), 0);
-}
-
-int
-main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-	const struct CMUnitTest tests[] = {
-		TEST(new_segment_is_deleted_if_original_exists),
-		TEST(segments_after_gap_are_deleted),
-		TEST(truncation_at_segment_boundary_is_clean),
-		TEST(appends_after_truncation_are_kept),
-		TEST(nothing_is_deleted_without_intent_file),
-		TEST(intent_file_lasts_until_next_append),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

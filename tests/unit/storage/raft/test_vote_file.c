@@ -1,17 +1,11 @@
 /* Tests that term and vote survive damage to raft_uv's metadata files. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include <cmocka.h>
-
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "storage/raft/vote_file.h"
+#include "unit/harness.h"
 
 static char dir[64];
 
@@ -29,6 +23,8 @@ teardown(void **state)
 	UNUSED(state);
 	return file_remove_tree(dir, NULL) == OK ? 0 : -1;
 }
+
+TEST_FIXTURE(setup, teardown);
 
 /* Writes a metadata file in raft_uv's format. */
 static void
@@ -57,12 +53,10 @@ expect(uint64_t term, uint64_t voted_for, bool mended)
 	assert_int_equal(was_mended, mended);
 }
 
-static void
-vote_file_overrides_metadata(void **state)
+TEST(vote_file_overrides_metadata)
 {
 	const struct vote vote = { 9, 2 };
 
-	UNUSED(state);
 	assert_int_equal(vote_save(dir, &vote, NULL), OK);
 	write_metadata(1, 5, 9, 2);
 	write_metadata(2, 4, 9, 0);
@@ -77,8 +71,7 @@ vote_file_overrides_metadata(void **state)
 	expect(9, 2, false);
 }
 
-static void
-damaged_vote_file_is_reported(void **state)
+TEST(damaged_vote_file_is_reported)
 {
 	const struct vote vote = { 9, 2 };
 	struct buf bytes = { 0 };
@@ -87,7 +80,6 @@ damaged_vote_file_is_reported(void **state)
 	char path[100];
 	bool mended;
 
-	UNUSED(state);
 	write_metadata(1, 5, 9, 2);
 	assert_int_equal(vote_open(dir, &read, &mended, &diag),
 	    ERR_CORRUPT);
@@ -103,16 +95,4 @@ damaged_vote_file_is_reported(void **state)
 	    ERR_CORRUPT);
 	assert_non_null(strstr(diag.text, "/vote is damaged"));
 	assert_non_null(strstr(diag.text, "regentd rejoin"));
-}
-
-int
-main(void)
-{
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-	const struct CMUnitTest tests[] = {
-		TEST(vote_file_overrides_metadata),
-		TEST(damaged_vote_file_is_reported),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,17 +2,12 @@
  * as JSON. */
 #pragma once
 
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
 
-#include <cmocka.h>
-
 #include "storage/state/state.h"
+#include "unit/harness.h"
 
 static const struct store_options test_options = {
 	.map_bytes = 16 << 20, .sparse = true, .no_sync = true,

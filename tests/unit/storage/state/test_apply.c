@@ -4,6 +4,8 @@
 
 #include "storage/state/region_quota.h"
 
+TEST_FIXTURE(setup, teardown);
+
 /* Builds a decision on CHECKOUT from the current state. */
 static struct value
 decision(struct fixture *f, uint64_t revision, uint64_t activation,
@@ -47,8 +49,7 @@ decide(struct fixture *f, struct value args)
 	return arena_strndup(f->arena, reason.p, reason.len);
 }
 
-static void
-desired_is_clamped_to_bounds(void **state)
+TEST(desired_is_clamped_to_bounds)
 {
 	struct fixture *f = *state;
 	struct value row;
@@ -73,8 +74,7 @@ desired_is_clamped_to_bounds(void **state)
 	assert_int_equal(f->results->revision, 4);
 }
 
-static void
-spec_replicas_apply_until_first_decision(void **state)
+TEST(spec_replicas_apply_until_first_decision)
 {
 	struct fixture *f = *state;
 	struct value later = json(f,
@@ -105,8 +105,7 @@ spec_replicas_apply_until_first_decision(void **state)
 	assert_int_equal(desired_of(f), 7);
 }
 
-static void
-put_with_wrong_revision_conflicts(void **state)
+TEST(put_with_wrong_revision_conflicts)
 {
 	struct fixture *f = *state;
 	const struct state_result *r;
@@ -120,8 +119,7 @@ put_with_wrong_revision_conflicts(void **state)
 	assert_int_equal(r->code, OK);
 }
 
-static void
-decision_updates_target_and_is_logged(void **state)
+TEST(decision_updates_target_and_is_logged)
 {
 	struct state_decision_query query = { .key = STR(CHECKOUT) };
 	struct fixture *f = *state;
@@ -147,8 +145,7 @@ decision_updates_target_and_is_logged(void **state)
 	assert_false(value_defined(wire_get(row, "memory")));
 }
 
-static void
-stale_decision_is_dropped_with_reason(void **state)
+TEST(stale_decision_is_dropped_with_reason)
 {
 	struct fixture *f = *state;
 
@@ -173,8 +170,7 @@ stale_decision_is_dropped_with_reason(void **state)
 }
 
 /* An earlier command in the same entry also makes the decision stale. */
-static void
-rollback_invalidates_pending_decision(void **state)
+TEST(rollback_invalidates_pending_decision)
 {
 	struct fixture *f = *state;
 	struct str two[2];
@@ -200,8 +196,7 @@ rollback_invalidates_pending_decision(void **state)
 	    10, 8)), "");
 }
 
-static void
-quiet_decision_updates_only_memory(void **state)
+TEST(quiet_decision_updates_only_memory)
 {
 	struct state_decision_query query = { .key = STR(CHECKOUT) };
 	struct fixture *f = *state;
@@ -230,8 +225,7 @@ quiet_decision_updates_only_memory(void **state)
 	state_view_close(view);
 }
 
-static void
-baseline_is_kept_until_replaced(void **state)
+TEST(baseline_is_kept_until_replaced)
 {
 	struct state_decision_query query = { .key = STR(CHECKOUT) };
 	struct value usual = value_string_c("472221 (("), args, row, rows;
@@ -267,8 +261,7 @@ circuit_row(struct fixture *f, uint64_t revision, int tick, const char *machine)
 	    (unsigned long long)revision, tick, machine);
 }
 
-static void
-override_invalidates_older_circuit_decision(void **state)
+TEST(override_invalidates_older_circuit_decision)
 {
 	struct fixture *f = *state;
 	struct value row;
@@ -305,8 +298,7 @@ override_invalidates_older_circuit_decision(void **state)
 }
 
 /* Each zone has a breaker, and a decision replaces all of them. */
-static void
-zones_have_separate_breakers(void **state)
+TEST(zones_have_separate_breakers)
 {
 	static const struct {
 		const char *zones, *reason;
@@ -367,8 +359,7 @@ zones_have_separate_breakers(void **state)
 	    "{\"settings\":{\"timeout\":\"5ms\"}}")), "");
 }
 
-static void
-duplicate_command_is_applied_once(void **state)
+TEST(duplicate_command_is_applied_once)
 {
 	struct fixture *f = *state;
 	struct str c = command(f, STATE_PUT_TARGET, json(f, "{\"key\":\""
@@ -396,8 +387,7 @@ duplicate_command_is_applied_once(void **state)
 	}
 }
 
-static void
-replayed_index_changes_nothing(void **state)
+TEST(replayed_index_changes_nothing)
 {
 	struct fixture *f = *state;
 	struct state_results *results;
@@ -423,8 +413,7 @@ replayed_index_changes_nothing(void **state)
 	assert_same_status(&before, &after);
 }
 
-static void
-commit_time_is_monotonic(void **state)
+TEST(commit_time_is_monotonic)
 {
 	struct fixture *f = *state;
 	int64_t first;
@@ -437,8 +426,7 @@ commit_time_is_monotonic(void **state)
 	assert_int_equal(status_of(f).time, first + 1);
 }
 
-static void
-audit_log_is_hash_chained(void **state)
+TEST(audit_log_is_hash_chained)
 {
 	struct fixture *f = *state;
 	struct state_view *view;
@@ -480,8 +468,7 @@ audit_log_is_hash_chained(void **state)
 	}
 }
 
-static void
-repeated_registration_updates_only_time(void **state)
+TEST(repeated_registration_updates_only_time)
 {
 	struct fixture *f = *state;
 	struct value args = json(f, "{\"agent\":\"a1\",\"region\":\"eu\","
@@ -522,8 +509,7 @@ admit_grant(struct fixture *f, const char *space, bool namespaced)
 	return e;
 }
 
-static void
-namespace_cannot_take_all_rows(void **state)
+TEST(namespace_cannot_take_all_rows)
 {
 	struct fixture *f = *state;
 
@@ -584,8 +570,7 @@ small_change(struct fixture *f, int i)
 }
 
 /* Many commands in one entry do not fill the map either. */
-static void
-full_state_never_fills_the_map(void **state)
+TEST(full_state_never_fills_the_map)
 {
 	struct fixture *f = *state;
 	int n = 0;
@@ -611,8 +596,7 @@ reopen_with_small_map(struct fixture *f)
 	    .growable = true, .no_sync = true }, &f->state, NULL), OK);
 }
 
-static void
-small_map_grows_for_a_snapshot_but_not_for_its_own_entries(void **state)
+TEST(small_map_grows_for_a_snapshot_but_not_for_its_own_entries)
 {
 	struct fixture *f = *state;
 	struct state_view *view;
@@ -640,8 +624,7 @@ small_map_grows_for_a_snapshot_but_not_for_its_own_entries(void **state)
 	assert_int_equal(state_map_bytes(f->state), grown);
 }
 
-static void
-decisions_are_filtered_by_object_region_and_revision(void **state)
+TEST(decisions_are_filtered_by_object_region_and_revision)
 {
 	static const char *const keys[] = { "eu/p/d/a", "eu/p/d/b",
 		"us/p/d/a" };
@@ -682,8 +665,7 @@ decisions_are_filtered_by_object_region_and_revision(void **state)
 
 /* Decisions are limited by bytes and cached results by count. The oldest are
  * evicted. */
-static void
-history_tables_stay_within_limits(void **state)
+TEST(history_tables_stay_within_limits)
 {
 	struct state_decision_query query = { .key = STR(CHECKOUT),
 		.limit = STATE_LIST_MAX };
@@ -718,8 +700,7 @@ history_tables_stay_within_limits(void **state)
 	buf_fini(&dump);
 }
 
-static void
-oversized_decision_is_dropped(void **state)
+TEST(oversized_decision_is_dropped)
 {
 	struct fixture *f = *state;
 	char *long_text = arena_alloc(f->arena, 40001);
@@ -736,8 +717,7 @@ oversized_decision_is_dropped(void **state)
 }
 
 /* A view sees all of the entries or none. */
-static void
-shared_transaction_is_atomic(void **state)
+TEST(shared_transaction_is_atomic)
 {
 	struct fixture *f = *state, *other = fixture_new();
 	struct state_status before, after, apart;
@@ -774,8 +754,7 @@ shared_transaction_is_atomic(void **state)
 
 /* A bad entry also discards those in its transaction, which are replayed after
  * the restart. */
-static void
-failed_entry_aborts_its_transaction(void **state)
+TEST(failed_entry_aborts_its_transaction)
 {
 	struct fixture *f = *state;
 	struct str c = command(f, STATE_PUT_TARGET, json(f, "{\"key\":\""
@@ -795,8 +774,7 @@ failed_entry_aborts_its_transaction(void **state)
 	apply_entry(f, bytes);
 }
 
-static void
-late_retry_is_refused(void **state)
+TEST(late_retry_is_refused)
 {
 	enum { SENT = STATE_DEDUP_MAX + 100 };
 	struct fixture *f = *state;
@@ -856,8 +834,7 @@ retry(struct fixture *f, unsigned client)
 	return f->results->items[0].code;
 }
 
-static void
-one_shot_clients_do_not_evict_recent_results(void **state)
+TEST(one_shot_clients_do_not_evict_recent_results)
 {
 	enum { OLD = 2000, SENT = STATE_DEDUP_MAX + OLD };
 	struct fixture *f = *state;
@@ -879,8 +856,7 @@ one_shot_clients_do_not_evict_recent_results(void **state)
 	assert_int_equal(retry(f, OLD + OLD / 2), ERR_REFUSED);
 }
 
-static void
-list_continues_after_key(void **state)
+TEST(list_continues_after_key)
 {
 	static const char *const keys[] = { "eu/p/d/a", "eu/p/d/b", "eu/q/d/a",
 		"us/p/d/a" };
@@ -910,41 +886,4 @@ list_continues_after_key(void **state)
 	assert_int_equal(state_get(view, STATE_TABLE_TARGET, STR("nonsense"),
 	    f->arena, &rows, &f->diag), ERR_INVAL);
 	state_view_close(view);
-}
-
-#define T(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		T(desired_is_clamped_to_bounds),
-		T(spec_replicas_apply_until_first_decision),
-		T(put_with_wrong_revision_conflicts),
-		T(decision_updates_target_and_is_logged),
-		T(stale_decision_is_dropped_with_reason),
-		T(rollback_invalidates_pending_decision),
-		T(quiet_decision_updates_only_memory),
-		T(baseline_is_kept_until_replaced),
-		T(override_invalidates_older_circuit_decision),
-		T(zones_have_separate_breakers),
-		T(duplicate_command_is_applied_once),
-		T(replayed_index_changes_nothing),
-		T(commit_time_is_monotonic),
-		T(audit_log_is_hash_chained),
-		T(repeated_registration_updates_only_time),
-		T(namespace_cannot_take_all_rows),
-		T(full_state_never_fills_the_map),
-		T(small_map_grows_for_a_snapshot_but_not_for_its_own_entries),
-		T(decisions_are_filtered_by_object_region_and_revision),
-		T(history_tables_stay_within_limits),
-		T(oversized_decision_is_dropped),
-		T(shared_transaction_is_atomic),
-		T(failed_entry_aborts_its_transaction),
-		T(late_retry_is_refused),
-		T(one_shot_clients_do_not_evict_recent_results),
-		T(list_continues_after_key),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,6 +3,8 @@
 
 #include "storage/state/internal.h"
 
+TEST_FIXTURE(setup, teardown);
+
 enum { RETENTION_S = 100, FLOOD_MAX = 1500 };
 
 /* Encodes a command as a leader proposes it. Only root bypasses RBAC, and
@@ -68,8 +70,7 @@ verified(struct fixture *f)
 	return chain;
 }
 
-static void
-flood_is_refused_and_leaves_space_for_others(void **state)
+TEST(flood_is_refused_and_leaves_space_for_others)
 {
 	struct fixture *f = *state;
 	unsigned n = flood(f, "oli", "eu");
@@ -88,8 +89,7 @@ flood_is_refused_and_leaves_space_for_others(void **state)
 	assert_true(verified(f).first > 0);
 }
 
-static void
-flood_of_many_regions_leaves_space_to_revoke(void **state)
+TEST(flood_of_many_regions_leaves_space_to_revoke)
 {
 	struct fixture *f = *state;
 
@@ -99,8 +99,7 @@ flood_of_many_regions_leaves_space_to_revoke(void **state)
 	    json(f, "{\"key\":\"operator/oli\"}")), OK);
 }
 
-static void
-one_namespace_cannot_fill_its_region(void **state)
+TEST(one_namespace_cannot_fill_its_region)
 {
 	struct fixture *f = *state;
 
@@ -117,8 +116,7 @@ one_namespace_cannot_fill_its_region(void **state)
 	assert_int_equal(change(f, "team0", "eu/blog", RETENTION_S), OK);
 }
 
-static void
-denied_requests_cannot_fill_a_region(void **state)
+TEST(denied_requests_cannot_fill_a_region)
 {
 	struct fixture *f = *state;
 
@@ -130,8 +128,7 @@ denied_requests_cannot_fill_a_region(void **state)
 	assert_true(flood(f, "sre", "eu/shop") > 200);
 }
 
-static void
-overrides_have_room_and_displace_no_other_change(void **state)
+TEST(overrides_have_room_and_displace_no_other_change)
 {
 	struct fixture *f = *state;
 	uint64_t n_changes;
@@ -149,8 +146,7 @@ overrides_have_room_and_displace_no_other_change(void **state)
 	assert_int_equal(change(f, "oli", "eu", 0), ERR_LIMIT);
 }
 
-static void
-only_elapsed_time_expires_records(void **state)
+TEST(only_elapsed_time_expires_records)
 {
 	struct fixture *f = *state;
 	int64_t now = f->now;
@@ -188,8 +184,7 @@ expect_detected(struct fixture *f, uint64_t number, struct value record,
 	assert_non_null(strstr(f->diag.text, text));
 }
 
-static void
-tampering_is_detected_despite_gaps(void **state)
+TEST(tampering_is_detected_despite_gaps)
 {
 	struct fixture *f = *state;
 	unsigned char digest[SHA256_SIZE];
@@ -275,8 +270,7 @@ assert_usage_is_exact(struct fixture *f)
 }
 
 /* One member commits every entry, and another commits at random. */
-static void
-state_does_not_depend_on_transaction_boundaries(void **state)
+TEST(state_does_not_depend_on_transaction_boundaries)
 {
 	enum { ENTRIES = 240, PERIOD = 120, BUSY_ENTRIES = 100, COMMANDS_MAX = 50 };
 	struct fixture *f = *state, *member = fixture_new();
@@ -307,23 +301,4 @@ state_does_not_depend_on_transaction_boundaries(void **state)
 	}
 	assert_true(n_refused > 0 && verified(member).first > 0);
 	fixture_free(member);
-}
-
-#define T(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		T(flood_is_refused_and_leaves_space_for_others),
-		T(flood_of_many_regions_leaves_space_to_revoke),
-		T(one_namespace_cannot_fill_its_region),
-		T(denied_requests_cannot_fill_a_region),
-		T(overrides_have_room_and_displace_no_other_change),
-		T(only_elapsed_time_expires_records),
-		T(tampering_is_detected_despite_gaps),
-		T(state_does_not_depend_on_transaction_boundaries),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,6 +1,8 @@
 /* Tests backup and restore, including damaged and forged files. */
 #include "common.h"
 
+TEST_FIXTURE(setup, teardown);
+
 static const struct state_result *
 restore(struct fixture *f, struct str file)
 {
@@ -67,8 +69,7 @@ fill(struct fixture *f)
 	    "\"agent\":\"n1\",\"token\":0,\"hold_ms\":5000}"));
 }
 
-static void
-restore_into_empty_state_has_all_configuration(void **state)
+TEST(restore_into_empty_state_has_all_configuration)
 {
 	static const enum state_table same[] = { STATE_TABLE_VERSION,
 		STATE_TABLE_DATA, STATE_TABLE_GRANT, STATE_TABLE_KEY,
@@ -113,8 +114,7 @@ restore_into_empty_state_has_all_configuration(void **state)
 
 /* Chunks are verified only when complete, so an unfinished upload may hold
  * arbitrary bytes under a bundle's digest. */
-static void
-unfinished_upload_does_not_corrupt_bundle(void **state)
+TEST(unfinished_upload_does_not_corrupt_bundle)
 {
 	struct fixture *f = *state;
 	struct state_backup made;
@@ -143,8 +143,7 @@ unfinished_upload_does_not_corrupt_bundle(void **state)
 	assert_int_equal(state_verify_backup(backup_of(f, &made), &f->diag), OK);
 }
 
-static void
-restore_reverts_changes_and_advances_counters(void **state)
+TEST(restore_reverts_changes_and_advances_counters)
 {
 	struct fixture *f = *state;
 	struct state_status before, after;
@@ -178,8 +177,7 @@ restore_reverts_changes_and_advances_counters(void **state)
 	does(f, STATE_DELETE_BUNDLE, json(f, "{\"region\":\"*\"}"));
 }
 
-static void
-restore_keeps_current_replicas_and_leases(void **state)
+TEST(restore_keeps_current_replicas_and_leases)
 {
 	struct fixture *f = *state;
 	struct state_backup made;
@@ -205,8 +203,7 @@ restore_keeps_current_replicas_and_leases(void **state)
 	    wire_get(row_of(f, STATE_TABLE_TARGET, "us/a/b/c"), "lease")));
 }
 
-static void
-only_an_unexpired_set_restores_its_count(void **state)
+TEST(only_an_unexpired_set_restores_its_count)
 {
 	static const char *const overrides[] = { "", ",\"replicas\":2,\"for_ns\":1000000000" };
 	struct fixture *f = *state;
@@ -229,8 +226,7 @@ only_an_unexpired_set_restores_its_count(void **state)
 	}
 }
 
-static void
-recreated_lease_has_a_new_token(void **state)
+TEST(recreated_lease_has_a_new_token)
 {
 	struct fixture *f = *state;
 	struct state_backup made;
@@ -245,8 +241,7 @@ recreated_lease_has_a_new_token(void **state)
 	assert_int_equal(target.lease.token, target.revision);
 }
 
-static void
-stop_of_a_later_region_keeps_its_stream(void **state)
+TEST(stop_of_a_later_region_keeps_its_stream)
 {
 	struct fixture *f = *state;
 	struct state_backup made;
@@ -275,8 +270,7 @@ feed_since(struct fixture *f, uint64_t timeline, uint64_t revision)
 	return feed;
 }
 
-static void
-agents_get_snapshot_after_restore(void **state)
+TEST(agents_get_snapshot_after_restore)
 {
 	struct fixture *f = *state;
 	struct state_status before;
@@ -301,8 +295,7 @@ agents_get_snapshot_after_restore(void **state)
 	assert_int_equal(feed.changes.len, 1);
 }
 
-static void
-invalid_backup_is_refused(void **state)
+TEST(invalid_backup_is_refused)
 {
 	static const char *const why[] = { "not a Regent backup",
 		"truncated or damaged", "with a newer version" };
@@ -330,8 +323,7 @@ invalid_backup_is_refused(void **state)
 }
 
 /* A modified backup with a valid digest is either refused or gives a working state. */
-static void
-forged_backup_never_stops_a_member(void **state)
+TEST(forged_backup_never_stops_a_member)
 {
 	enum { ROUNDS = 1000 };
 	struct fixture *f = *state;
@@ -407,8 +399,7 @@ with_long_row(struct fixture *f, struct str file, enum store_table table)
 }
 
 /* An oversized row must be refused before the restore starts writing. */
-static void
-oversized_row_is_refused(void **state)
+TEST(oversized_row_is_refused)
 {
 	static const enum store_table tables[] = { STORE_ACTIVE, STORE_GRANT,
 		STORE_TARGET };
@@ -425,8 +416,7 @@ oversized_row_is_refused(void **state)
 	}
 }
 
-static void
-abandoned_upload_is_bounded_and_expires(void **state)
+TEST(abandoned_upload_is_bounded_and_expires)
 {
 	enum { LAST = TEST_QUOTA / STATE_CHUNK_SIZE - 1 };
 	struct fixture *f = *state;
@@ -447,8 +437,7 @@ abandoned_upload_is_bounded_and_expires(void **state)
 	assert_int_equal(status_of(f).restore_bytes, 0);
 }
 
-static void
-only_another_cluster_skips_revisions(void **state)
+TEST(only_another_cluster_skips_revisions)
 {
 	struct fixture *f = *state, *other = fixture_new();
 	struct state_backup made;
@@ -463,28 +452,4 @@ only_another_cluster_skips_revisions(void **state)
 	for (int i = 0; i < 2; i++)
 		must_restore(f, file);
 	assert_true(status_of(f).revision < STATE_RECOVERY_REVISIONS);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-#define T(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-		T(restore_into_empty_state_has_all_configuration),
-		T(unfinished_upload_does_not_corrupt_bundle),
-		T(restore_reverts_changes_and_advances_counters),
-		T(restore_keeps_current_replicas_and_leases),
-		T(only_an_unexpired_set_restores_its_count),
-		T(recreated_lease_has_a_new_token),
-		T(stop_of_a_later_region_keeps_its_stream),
-		T(agents_get_snapshot_after_restore),
-		T(invalid_backup_is_refused),
-		T(forged_backup_never_stops_a_member),
-		T(oversized_row_is_refused),
-		T(abandoned_upload_is_bounded_and_expires),
-		T(only_another_cluster_skips_revisions),
-#undef T
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

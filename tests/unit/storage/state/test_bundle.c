@@ -1,8 +1,9 @@
 /* Tests bundle upload, versions, activation, rollback and pruning. */
 #include "common.h"
 
-static void
-pushed_bundle_is_read_back(void **state)
+TEST_FIXTURE(setup, teardown);
+
+TEST(pushed_bundle_is_read_back)
 {
 	enum { SIZE = 3 * STATE_CHUNK_SIZE + 17 };
 	struct fixture *f = *state;
@@ -40,8 +41,7 @@ pushed_bundle_is_read_back(void **state)
 	buf_fini(&bytes);
 }
 
-static void
-missing_or_wrong_chunks_are_refused(void **state)
+TEST(missing_or_wrong_chunks_are_refused)
 {
 	struct fixture *f = *state;
 	const char *sha256 = upload(f, 'x', 2 * STATE_CHUNK_SIZE);
@@ -67,8 +67,7 @@ missing_or_wrong_chunks_are_refused(void **state)
 	assert_false(value_defined(row_of(f, STATE_TABLE_VERSION, "eu/1")));
 }
 
-static void
-rollback_creates_new_activation(void **state)
+TEST(rollback_creates_new_activation)
 {
 	struct fixture *f = *state;
 	struct value row;
@@ -128,8 +127,7 @@ step(struct fixture *f, const char *region, const char *what)
 }
 
 /* A pipeline may push every five minutes for years. */
-static void
-rollback_stack_is_bounded(void **state)
+TEST(rollback_stack_is_bounded)
 {
 	struct fixture *f = *state;
 	struct value row;
@@ -143,8 +141,7 @@ rollback_stack_is_bounded(void **state)
 	assert_int_equal(step(f, "eu", "r"), OK);
 }
 
-static void
-rollbacks_follow_activation_history(void **state)
+TEST(rollbacks_follow_activation_history)
 {
 	/* Each case lists the active version after each step; 0 means refused. */
 	static const struct {
@@ -194,8 +191,7 @@ rollbacks_follow_activation_history(void **state)
 }
 
 /* Many inactive versions do not displace the rollback targets. */
-static void
-activated_versions_are_pruned_last(void **state)
+TEST(activated_versions_are_pruned_last)
 {
 	struct fixture *f = *state;
 
@@ -210,8 +206,7 @@ activated_versions_are_pruned_last(void **state)
 	}
 }
 
-static void
-activating_active_version_changes_nothing(void **state)
+TEST(activating_active_version_changes_nothing)
 {
 	struct fixture *f = *state;
 	uint64_t revision;
@@ -224,8 +219,7 @@ activating_active_version_changes_nothing(void **state)
 	    0), revision);
 }
 
-static void
-region_without_bundle_uses_default(void **state)
+TEST(region_without_bundle_uses_default)
 {
 	struct fixture *f = *state;
 	struct state_view *view;
@@ -259,8 +253,7 @@ has_blob(struct fixture *f, const char *sha256)
 
 /* Pruning spares the active version, its predecessor, the newest ones and blobs
  * that other regions use. */
-static void
-pruning_keeps_needed_versions(void **state)
+TEST(pruning_keeps_needed_versions)
 {
 	struct fixture *f = *state;
 	const char *first = upload(f, 'a', 1000);
@@ -286,8 +279,7 @@ pruning_keeps_needed_versions(void **state)
 	    36);
 }
 
-static void
-abandoned_uploads_are_deleted(void **state)
+TEST(abandoned_uploads_are_deleted)
 {
 	struct fixture *f = *state;
 	uint64_t rows;
@@ -305,25 +297,4 @@ abandoned_uploads_are_deleted(void **state)
 	(void)upload(f, 'Y', 1000);
 	/* The failed push added the totals of the audit log. */
 	assert_int_equal(status_of(f).rows, rows + 1 - 2 * (STATE_UPLOADS_MAX - 1));
-}
-
-#define T(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		T(pushed_bundle_is_read_back),
-		T(missing_or_wrong_chunks_are_refused),
-		T(rollback_creates_new_activation),
-		T(rollback_stack_is_bounded),
-		T(rollbacks_follow_activation_history),
-		T(activated_versions_are_pruned_last),
-		T(activating_active_version_changes_nothing),
-		T(region_without_bundle_uses_default),
-		T(pruning_keeps_needed_versions),
-		T(abandoned_uploads_are_deleted),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

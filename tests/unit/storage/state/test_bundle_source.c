@@ -1,6 +1,8 @@
 /* Tests polled bundle sources and their interaction with manual changes. */
 #include "common.h"
 
+TEST_FIXTURE(setup, teardown);
+
 static uint64_t
 pull(struct fixture *f, const char *url)
 {
@@ -24,8 +26,7 @@ push_fetched(struct fixture *f, char c, uint64_t revision)
 	    upload(f, c, 1000), (unsigned long long)revision))->code;
 }
 
-static void
-source_records_last_fetched_digest(void **state)
+TEST(source_records_last_fetched_digest)
 {
 	struct fixture *f = *state;
 	const char *a = upload(f, 'a', 1000), *b = upload(f, 'b', 1000);
@@ -47,8 +48,7 @@ source_records_last_fetched_digest(void **state)
 	assert_text(row_of(f, STATE_TABLE_ACTIVE, "eu"), "sha256", a);
 }
 
-static void
-fetch_from_replaced_source_is_refused(void **state)
+TEST(fetch_from_replaced_source_is_refused)
 {
 	struct fixture *f = *state;
 	uint64_t first = pull(f, "http://x/"), second = pull(f, "http://y/");
@@ -62,8 +62,7 @@ fetch_from_replaced_source_is_refused(void **state)
 	assert_int_equal(number_of(f, STATE_TABLE_ACTIVE, "eu", "version"), 1);
 }
 
-static void
-source_is_deleted_with_bundles(void **state)
+TEST(source_is_deleted_with_bundles)
 {
 	struct fixture *f = *state;
 
@@ -75,8 +74,7 @@ source_is_deleted_with_bundles(void **state)
 	    json(f, "{\"region\":\"eu\"}"))->code, ERR_REFUSED);
 }
 
-static void
-backup_includes_source(void **state)
+TEST(backup_includes_source)
 {
 	struct fixture *f = *state;
 	struct state_backup made;
@@ -93,19 +91,4 @@ backup_includes_source(void **state)
 	does(f, STATE_RESTORE_BACKUP, json(f, "{\"sha256\":\"%s\",\"size\":%zu}", hex,
 	    file.len));
 	assert_text(wire_get(row(f), "source"), "url", "http://x/");
-}
-
-#define T(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		T(source_records_last_fetched_digest),
-		T(fetch_from_replaced_source_is_refused),
-		T(source_is_deleted_with_bundles),
-		T(backup_includes_source),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,6 +1,8 @@
 /* Tests that change feed subscribers converge on the committed state despite gaps. */
 #include "random.h"
 
+TEST_FIXTURE(setup, teardown);
+
 /* A subscriber to a region's stream, like an agent. */
 struct follower {
 	const char *region;
@@ -136,8 +138,7 @@ follow(struct fixture *f, struct follower *follower, struct rng *rng)
 	}
 }
 
-static void
-subscriber_with_gaps_converges(void **state)
+TEST(subscriber_with_gaps_converges)
 {
 	struct fixture *f = *state;
 	struct follower followers[2] = { { .region = "eu" },
@@ -184,8 +185,7 @@ write_one(struct fixture *f, struct rng *rng)
 
 /* Each page comes from a later state. Concurrent writes arrive in the last
  * pages, without a restart. */
-static void
-writes_between_pages_arrive_last(void **state)
+TEST(writes_between_pages_arrive_last)
 {
 	enum { WRITES = 40 };
 	struct fixture *f = *state;
@@ -234,8 +234,7 @@ query_after(struct fixture *f, const char *region, unsigned long long timeline,
 }
 
 /* The first pages came from one member, and a lagging member gets the cursor. */
-static void
-cursor_from_newer_state_conflicts(void **state)
+TEST(cursor_from_newer_state_conflicts)
 {
 	struct fixture *f = *state;
 	uint64_t timeline;
@@ -257,8 +256,7 @@ cursor_from_newer_state_conflicts(void **state)
 	    ERR_INVAL);
 }
 
-static void
-stream_excludes_other_regions(void **state)
+TEST(stream_excludes_other_regions)
 {
 	struct fixture *f = *state;
 	struct follower us = { .region = "us" };
@@ -278,8 +276,7 @@ stream_excludes_other_regions(void **state)
 	assert_up_to_date(f, &us);
 }
 
-static void
-default_bundle_appears_in_regions_without_one(void **state)
+TEST(default_bundle_appears_in_regions_without_one)
 {
 	struct fixture *f = *state;
 	struct follower us = { .region = "us" }, eu = { .region = "eu" };
@@ -320,8 +317,7 @@ sha_of(struct fixture *f, const struct follower *follower)
 }
 
 /* Agents get digests and fetch the content separately. */
-static void
-documents_appear_in_streams_that_see_them(void **state)
+TEST(documents_appear_in_streams_that_see_them)
 {
 	struct fixture *f = *state;
 	struct follower eu = { .region = "eu" }, us = { .region = "us" };
@@ -366,8 +362,7 @@ documents_appear_in_streams_that_see_them(void **state)
 }
 
 /* Two users change the documents in one entry. */
-static void
-regions_may_share_document_path(void **state)
+TEST(regions_may_share_document_path)
 {
 	static const char *const regions[] = { "eu", "us" };
 	struct fixture *f = *state;
@@ -386,8 +381,7 @@ regions_may_share_document_path(void **state)
 		assert_int_equal(f->results->items[i].code, OK);
 }
 
-static void
-feed_omits_guard_memory(void **state)
+TEST(feed_omits_guard_memory)
 {
 	struct fixture *f = *state;
 	struct follower eu = { .region = "eu" };
@@ -414,8 +408,7 @@ feed_omits_guard_memory(void **state)
 
 /* An agent must apply an unchanged count again when a user sets it, so the feed
  * has the change's revision but not its author. */
-static void
-feed_has_revision_of_user_change(void **state)
+TEST(feed_has_revision_of_user_change)
 {
 	struct fixture *f = *state;
 	struct follower eu = { .region = "eu" };
@@ -433,8 +426,7 @@ feed_has_revision_of_user_change(void **state)
 	}
 }
 
-static void
-unknown_position_gets_snapshot(void **state)
+TEST(unknown_position_gets_snapshot)
 {
 	struct fixture *f = *state;
 	struct follower eu = { .region = "eu" };
@@ -455,8 +447,7 @@ unknown_position_gets_snapshot(void **state)
 }
 
 /* The feed is bounded, so a subscriber that was away too long gets a snapshot. */
-static void
-old_revisions_are_compacted(void **state)
+TEST(old_revisions_are_compacted)
 {
 	enum { BATCHES = STATE_FEED_REVISIONS_MAX + 200 };
 	struct fixture *f = *state;
@@ -488,8 +479,7 @@ old_revisions_are_compacted(void **state)
 	assert_up_to_date(f, &away);
 }
 
-static void
-digest_covers_all_pages_and_each_document_once(void **state)
+TEST(digest_covers_all_pages_and_each_document_once)
 {
 	struct fixture *f = *state;
 	struct follower follower = { .region = "eu" };
@@ -501,27 +491,4 @@ digest_covers_all_pages_and_each_document_once(void **state)
 	assert_true(value_defined(apply_page(f, &follower, VALUE_UNDEF, 256 << 10)));
 	catch_up(f, &follower);
 	assert_same_digest(f, &follower);
-}
-
-#define T(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		T(subscriber_with_gaps_converges),
-		T(writes_between_pages_arrive_last),
-		T(cursor_from_newer_state_conflicts),
-		T(stream_excludes_other_regions),
-		T(default_bundle_appears_in_regions_without_one),
-		T(documents_appear_in_streams_that_see_them),
-		T(regions_may_share_document_path),
-		T(feed_omits_guard_memory),
-		T(feed_has_revision_of_user_change),
-		T(unknown_position_gets_snapshot),
-		T(old_revisions_are_compacted),
-		T(digest_covers_all_pages_and_each_document_once),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,6 +1,8 @@
 /* Tests recovery after the leader's clock ran ahead. */
 #include "common.h"
 
+TEST_FIXTURE(setup, teardown);
+
 #define SEARCH "eu/production/deployment/search"
 #define NOW INT64_C(1700000000000000000)
 #define HOUR INT64_C(3600000000000)
@@ -39,8 +41,7 @@ time_in(struct value object, const char *field)
 	return wire_i64_or(object, field, 0);
 }
 
-static void
-decisions_resume_after_rewind(void **state)
+TEST(decisions_resume_after_rewind)
 {
 	struct fixture *f = *state;
 	struct value row;
@@ -65,8 +66,7 @@ decisions_resume_after_rewind(void **state)
 	assert_in_range(f->results->time, NOW, NOW + 9 * NS_PER_S);
 }
 
-static void
-open_circuit_expiry_is_shifted(void **state)
+TEST(open_circuit_expiry_is_shifted)
 {
 	struct fixture *f = *state;
 	struct value row;
@@ -87,8 +87,7 @@ open_circuit_expiry_is_shifted(void **state)
 	assert_int_equal(f->results->n_streams, 1);
 }
 
-static void
-earlier_override_keeps_its_expiry(void **state)
+TEST(earlier_override_keeps_its_expiry)
 {
 	struct fixture *f = *state;
 	int64_t until, later;
@@ -110,17 +109,4 @@ earlier_override_keeps_its_expiry(void **state)
 	    CHECKOUT), "override"), "until"), until);
 	assert_int_equal(time_in(wire_get(row_of(f, STATE_TABLE_TARGET,
 	    SEARCH), "override"), "until"), later - HOUR);
-}
-
-int
-main(void)
-{
-#define T(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-	const struct CMUnitTest tests[] = {
-		T(decisions_resume_after_rewind),
-		T(open_circuit_expiry_is_shifted),
-		T(earlier_override_keeps_its_expiry),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

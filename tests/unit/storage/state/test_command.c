@@ -1,8 +1,9 @@
 /* Tests the encoding and validation of commands and entries. */
 #include "common.h"
 
-static void
-command_round_trips(void **state)
+TEST_FIXTURE(setup, teardown);
+
+TEST(command_round_trips)
 {
 	struct fixture *f = *state;
 	struct value args = json(f, "{\"sha256\":\"%064d\",\"chunk\":3}", 7);
@@ -33,8 +34,7 @@ expect_refused(struct fixture *f, enum state_command_kind kind, struct value arg
 	buf_fini(&out);
 }
 
-static void
-invalid_argument_is_named_in_error(void **state)
+TEST(invalid_argument_is_named_in_error)
 {
 	struct fixture *f = *state;
 	char *long_text = arena_alloc(f->arena, STATE_ARGS_MAX + 1);
@@ -73,8 +73,7 @@ invalid_argument_is_named_in_error(void **state)
 	    "decision: field \"key\" is missing");
 }
 
-static void
-unknown_command_is_named_in_error(void **state)
+TEST(unknown_command_is_named_in_error)
 {
 	struct fixture *f = *state;
 	struct state_command c;
@@ -93,8 +92,7 @@ unknown_command_is_named_in_error(void **state)
 }
 
 /* A malformed command gets an error result, and the rest of the entry is applied. */
-static void
-malformed_command_does_not_stop_entry(void **state)
+TEST(malformed_command_does_not_stop_entry)
 {
 	struct fixture *f = *state;
 	struct str commands[2];
@@ -107,8 +105,7 @@ malformed_command_does_not_stop_entry(void **state)
 	assert_int_equal(f->results->items[1].code, OK);
 }
 
-static void
-entry_has_the_highest_format_of_its_commands(void **state)
+TEST(entry_has_the_highest_format_of_its_commands)
 {
 	const struct str commands[] = { STR("\1"), STR("\2"), STR("\1") };
 
@@ -117,8 +114,7 @@ entry_has_the_highest_format_of_its_commands(void **state)
 }
 
 /* A corrupt or too new entry returns a fatal error and leaves the state unchanged. */
-static void
-corrupt_entry_is_fatal_and_changes_nothing(void **state)
+TEST(corrupt_entry_is_fatal_and_changes_nothing)
 {
 	struct fixture *f = *state;
 	struct state_results *results;
@@ -158,8 +154,7 @@ corrupt_entry_is_fatal_and_changes_nothing(void **state)
 	}
 }
 
-static void
-batch_respects_entry_size(void **state)
+TEST(batch_respects_entry_size)
 {
 	struct fixture *f = *state;
 	struct state_batch batch = { 0 };
@@ -190,8 +185,7 @@ subject(struct fixture *f, enum state_command_kind kind, const char *args)
 		.args = json(f, "%s", args) });
 }
 
-static void
-commands_on_one_object_share_a_subject(void **state)
+TEST(commands_on_one_object_share_a_subject)
 {
 	struct fixture *f = *state;
 	uint64_t put = subject(f, STATE_PUT_TARGET,
@@ -210,23 +204,4 @@ commands_on_one_object_share_a_subject(void **state)
 	assert_int_not_equal(data, subject(f, STATE_PUT_DATA,
 	    "{\"region\":\"us\",\"path\":\"a\"}"));
 	assert_int_equal(subject(f, STATE_PUT_CHUNK, "{\"chunk\":1}"), 0);
-}
-
-#define T(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		T(command_round_trips),
-		T(invalid_argument_is_named_in_error),
-		T(unknown_command_is_named_in_error),
-		T(malformed_command_does_not_stop_entry),
-		T(entry_has_the_highest_format_of_its_commands),
-		T(corrupt_entry_is_fatal_and_changes_nothing),
-		T(batch_respects_entry_size),
-		T(commands_on_one_object_share_a_subject),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,6 +3,8 @@
 
 #include "storage/state/data_history.h"
 
+TEST_FIXTURE(setup, teardown);
+
 static const char *
 external(struct fixture *f, const char *region, const char **ret_digest)
 {
@@ -29,8 +31,7 @@ document(struct fixture *f, const char *key)
 	return row_of(f, STATE_TABLE_DATA, key);
 }
 
-static void
-regional_document_shadows_global_one(void **state)
+TEST(regional_document_shadows_global_one)
 {
 	struct fixture *f = *state;
 	const char *none, *first, *second;
@@ -64,124 +65,6 @@ has_blob(struct fixture *f, struct str sha256)
 	state_view_close(view);
 	buf_fini(&bytes);
 	return e == OK;
-}
-
-static void
-pruned_version_frees_its_blob(void **state)
-{
-	struct fixture *f = *state;
-	struct value row;
-	struct str first;
-
-	puts_document(f, "*", "a", "0");
-	first = wire_str_or(document(f, "*/a"), "sha256", STR(""));
-	for (int i = DATA_VERSIONS_MAX; i > 0; i--) {
-		assert_true(has_blob(f, first));
-		puts_document(f, "*", "a", arena_printf(f->arena, "%d", i));
-	}
-	assert_false(has_blob(f, first));
-	assert_string_equal(external(f, "x", NULL), "{\"a\":1}");
-	row = document(f, "*/a");
-	assert_text(row, "user", "1000@1");
-	/* Identical content is stored once. */
-	puts_document(f, "eu", "a", "1");
-	does(f, STATE_DELETE_DATA,
-	    json(f, "{\"region\":\"*\",\"path\":\"a\"}"));
-	assert_string_equal(external(f, "eu", NULL), "{\"a\":1}");
-	does(f, STATE_DELETE_DATA, json(f,
-	    "{\"region\":\"eu\",\"path\":\"a\"}"));
-	assert_int_equal(apply(f, STATE_DELETE_DATA, json(f,
-	    "{\"region\":\"eu\",\"path\":\"a\"}"))->code, ERR_NOTFOUND);
-}
-
-static void
-nested_paths_conflict(void **state)
-{
-	static const struct {
-		const char *region, *path;
-		enum err code;
-	} cases[] = {
-		{ "*", "a", ERR_CONFLICT }, { "eu", "a", ERR_CONFLICT },
-		{ "*", "a/b/c", ERR_CONFLICT }, { "eu", "a/b/c",
-		    ERR_CONFLICT }, { "*", "a/bc", OK }, { "eu", "a/b", OK },
-		{ "us", "x", OK }, { "eu", "x/y", OK },
-		{ "*", "x", ERR_CONFLICT },
-	};
-	struct fixture *f = *state;
-
-	puts_document(f, "*", "a/b", "{}");
-	for (size_t i = 0; i < ARRAY_LEN(cases); i++)
-		assert_int_equal(put_document(f, cases[i].region, cases[i].path, "{}",
-		    "")->code, cases[i].code);
-}
-
-static void
-invalid_document_is_refused_before_proposal(void **state)
-{
-	static const char *const bad[] = { "", "/a", "a/", "a//b", "a b",
-		"a/../\xc3\xa9", "1/2/3/4/5/6/7/8/9" };
-	struct fixture *f = *state;
-	struct diag diag = { 0 };
-
-	for (size_t i = 0; i < ARRAY_LEN(bad); i++)
-		assert_int_equal(state_path_check(str_from_c(bad[i]), &diag),
-		    ERR_INVAL);
-	assert_int_equal(state_path_check(STR("a/b-c/d.e_f"), &diag), OK);
-	/* The content was never uploaded. */
-	assert_int_equal(apply(f, STATE_PUT_DATA, json(f, "{\"region\":\"*\","
-	    "\"path\":\"a\",\"sha256\":\"%064d\",\"size\":3}", 7))->code,
-	    ERR_NOTFOUND);
-	assert_false(value_defined(document(f, "*/a")));
-}
-
-static void
-fetch_from_replaced_source_is_refused(void **state)
-{
-	struct fixture *f = *state;
-	unsigned long long pull;
-	struct value row;
-	const char *more;
-
-	does(f, STATE_SET_DATA_SOURCE, json(f, "{\"region\":\"*\",\"path\":\"a\","
-	    "\"url\":\"http://x/\",\"every_ns\":5000000000}"));
-	assert_string_equal(external(f, "eu", NULL), "{}");
-	row = document(f, "*/a");
-	pull = wire_u64_or(wire_get(row, "source"), "revision", 0);
-	assert_true(pull > 0);
-	more = arena_printf(f->arena, ",\"source_revision\":%llu", pull);
-	assert_int_equal(put_document(f, "*", "a", "1", more)->code, OK);
-	does(f, STATE_RECORD_DATA_ERROR, json(f, "{\"region\":\"*\",\"path\":\"a\""
-	    "%s,\"error\":\"404\"}", more));
-	row = document(f, "*/a");
-	assert_text(wire_get(row, "error"), "text", "404");
-	assert_string_equal(external(f, "eu", NULL), "{\"a\":1}");
-	assert_int_equal(put_document(f, "*", "a", "2", more)->code, OK);
-	row = document(f, "*/a");
-	assert_false(value_defined(wire_get(row, "error")));
-	assert_true(value_defined(wire_get(row, "source")));
-	/* The source has changed, so the old source's fetch is refused. */
-	does(f, STATE_SET_DATA_SOURCE, json(f, "{\"region\":\"*\",\"path\":\"a\","
-	    "\"url\":\"http://y/\",\"every_ns\":5000000000}"));
-	assert_int_equal(put_document(f, "*", "a", "3", more)->code, ERR_CONFLICT);
-	/* A manual put removes the source. */
-	puts_document(f, "*", "a", "4");
-	assert_false(value_defined(wire_get(document(f, "*/a"), "source")));
-	assert_int_equal(apply(f, STATE_RECORD_DATA_ERROR, json(f, "{\"region\":\"*\","
-	    "\"path\":\"a\"%s}", more))->code, ERR_CONFLICT);
-}
-
-static void
-document_count_is_limited(void **state)
-{
-	struct fixture *f = *state;
-	char path[16];
-
-	for (int i = 0; i < STATE_DATA_DOCS_MAX; i++) {
-		IGNORE_RESULT(snprintf(path, sizeof(path), "d%d", i));
-		puts_document(f, "*", path, "1");
-	}
-	assert_int_equal(put_document(f, "*", "more", "1", "")->code, ERR_LIMIT);
-	puts_document(f, "*", "d7", "2");
 }
 
 /* Versions */
@@ -218,8 +101,7 @@ count_blobs(struct fixture *f)
 	return n;
 }
 
-static void
-history_is_bounded_and_prefers_applied_versions(void **state)
+TEST(history_is_bounded_and_prefers_applied_versions)
 {
 	struct fixture *f = *state;
 
@@ -237,8 +119,7 @@ history_is_bounded_and_prefers_applied_versions(void **state)
 	assert_int_equal(count_blobs(f), 0);
 }
 
-static void
-deleted_documents_are_bounded_and_go_with_their_region(void **state)
+TEST(deleted_documents_are_bounded_and_go_with_their_region)
 {
 	struct fixture *f = *state;
 
@@ -253,8 +134,7 @@ deleted_documents_are_bounded_and_go_with_their_region(void **state)
 	assert_int_equal(count_blobs(f), 0);
 }
 
-static void
-rollback_of_deletion_respects_nested_paths(void **state)
+TEST(rollback_of_deletion_respects_nested_paths)
 {
 	struct fixture *f = *state;
 
@@ -267,21 +147,115 @@ rollback_of_deletion_respects_nested_paths(void **state)
 	assert_string_equal(external(f, "eu", NULL), "{\"a\":1}");
 }
 
-int
-main(void)
+TEST(pruned_version_frees_its_blob)
 {
-#define T(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-	const struct CMUnitTest tests[] = {
-		T(regional_document_shadows_global_one),
-		T(history_is_bounded_and_prefers_applied_versions),
-		T(deleted_documents_are_bounded_and_go_with_their_region),
-		T(rollback_of_deletion_respects_nested_paths),
-		T(pruned_version_frees_its_blob),
-		T(nested_paths_conflict),
-		T(invalid_document_is_refused_before_proposal),
-		T(fetch_from_replaced_source_is_refused),
-		T(document_count_is_limited),
-	};
+	struct fixture *f = *state;
+	struct value row;
+	struct str first;
 
-	return cmocka_run_group_tests(tests, NULL, NULL);
+	puts_document(f, "*", "a", "0");
+	first = wire_str_or(document(f, "*/a"), "sha256", STR(""));
+	for (int i = DATA_VERSIONS_MAX; i > 0; i--) {
+		assert_true(has_blob(f, first));
+		puts_document(f, "*", "a", arena_printf(f->arena, "%d", i));
+	}
+	assert_false(has_blob(f, first));
+	assert_string_equal(external(f, "x", NULL), "{\"a\":1}");
+	row = document(f, "*/a");
+	assert_text(row, "user", "1000@1");
+	/* Identical content is stored once. */
+	puts_document(f, "eu", "a", "1");
+	does(f, STATE_DELETE_DATA,
+	    json(f, "{\"region\":\"*\",\"path\":\"a\"}"));
+	assert_string_equal(external(f, "eu", NULL), "{\"a\":1}");
+	does(f, STATE_DELETE_DATA, json(f,
+	    "{\"region\":\"eu\",\"path\":\"a\"}"));
+	assert_int_equal(apply(f, STATE_DELETE_DATA, json(f,
+	    "{\"region\":\"eu\",\"path\":\"a\"}"))->code, ERR_NOTFOUND);
+}
+
+TEST(nested_paths_conflict)
+{
+	static const struct {
+		const char *region, *path;
+		enum err code;
+	} cases[] = {
+		{ "*", "a", ERR_CONFLICT }, { "eu", "a", ERR_CONFLICT },
+		{ "*", "a/b/c", ERR_CONFLICT }, { "eu", "a/b/c",
+		    ERR_CONFLICT }, { "*", "a/bc", OK }, { "eu", "a/b", OK },
+		{ "us", "x", OK }, { "eu", "x/y", OK },
+		{ "*", "x", ERR_CONFLICT },
+	};
+	struct fixture *f = *state;
+
+	puts_document(f, "*", "a/b", "{}");
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++)
+		assert_int_equal(put_document(f, cases[i].region, cases[i].path, "{}",
+		    "")->code, cases[i].code);
+}
+
+TEST(invalid_document_is_refused_before_proposal)
+{
+	static const char *const bad[] = { "", "/a", "a/", "a//b", "a b",
+		"a/../\xc3\xa9", "1/2/3/4/5/6/7/8/9" };
+	struct fixture *f = *state;
+	struct diag diag = { 0 };
+
+	for (size_t i = 0; i < ARRAY_LEN(bad); i++)
+		assert_int_equal(state_path_check(str_from_c(bad[i]), &diag),
+		    ERR_INVAL);
+	assert_int_equal(state_path_check(STR("a/b-c/d.e_f"), &diag), OK);
+	/* The content was never uploaded. */
+	assert_int_equal(apply(f, STATE_PUT_DATA, json(f, "{\"region\":\"*\","
+	    "\"path\":\"a\",\"sha256\":\"%064d\",\"size\":3}", 7))->code,
+	    ERR_NOTFOUND);
+	assert_false(value_defined(document(f, "*/a")));
+}
+
+TEST(fetch_from_replaced_source_is_refused)
+{
+	struct fixture *f = *state;
+	unsigned long long pull;
+	struct value row;
+	const char *more;
+
+	does(f, STATE_SET_DATA_SOURCE, json(f, "{\"region\":\"*\",\"path\":\"a\","
+	    "\"url\":\"http://x/\",\"every_ns\":5000000000}"));
+	assert_string_equal(external(f, "eu", NULL), "{}");
+	row = document(f, "*/a");
+	pull = wire_u64_or(wire_get(row, "source"), "revision", 0);
+	assert_true(pull > 0);
+	more = arena_printf(f->arena, ",\"source_revision\":%llu", pull);
+	assert_int_equal(put_document(f, "*", "a", "1", more)->code, OK);
+	does(f, STATE_RECORD_DATA_ERROR, json(f, "{\"region\":\"*\",\"path\":\"a\""
+	    "%s,\"error\":\"404\"}", more));
+	row = document(f, "*/a");
+	assert_text(wire_get(row, "error"), "text", "404");
+	assert_string_equal(external(f, "eu", NULL), "{\"a\":1}");
+	assert_int_equal(put_document(f, "*", "a", "2", more)->code, OK);
+	row = document(f, "*/a");
+	assert_false(value_defined(wire_get(row, "error")));
+	assert_true(value_defined(wire_get(row, "source")));
+	/* The source has changed, so the old source's fetch is refused. */
+	does(f, STATE_SET_DATA_SOURCE, json(f, "{\"region\":\"*\",\"path\":\"a\","
+	    "\"url\":\"http://y/\",\"every_ns\":5000000000}"));
+	assert_int_equal(put_document(f, "*", "a", "3", more)->code, ERR_CONFLICT);
+	/* A manual put removes the source. */
+	puts_document(f, "*", "a", "4");
+	assert_false(value_defined(wire_get(document(f, "*/a"), "source")));
+	assert_int_equal(apply(f, STATE_RECORD_DATA_ERROR, json(f, "{\"region\":\"*\","
+	    "\"path\":\"a\"%s}", more))->code, ERR_CONFLICT);
+}
+
+TEST(document_count_is_limited)
+{
+	struct fixture *f = *state;
+	char path[16];
+
+	for (int i = 0; i < STATE_DATA_DOCS_MAX; i++) {
+		IGNORE_RESULT(snprintf(path, sizeof(path), "d%d", i));
+		puts_document(f, "*", path, "1");
+	}
+	assert_int_equal(put_document(f, "*", "more", "1", "")->code, ERR_LIMIT);
+	puts_document(f, "*", "d7", "2");
 }

@@ -1,8 +1,9 @@
 /* Tests the deletion of bundles, regions and agents. */
 #include "common.h"
 
-static void
-deleting_all_bundles_falls_back_to_default(void **state)
+TEST_FIXTURE(setup, teardown);
+
+TEST(deleting_all_bundles_falls_back_to_default)
 {
 	struct fixture *f = *state;
 	struct state_view *view;
@@ -25,8 +26,7 @@ deleting_all_bundles_falls_back_to_default(void **state)
 	    json(f, "{\"region\":\"eu\"}"))->code, ERR_NOTFOUND);
 }
 
-static void
-active_version_cannot_be_deleted(void **state)
+TEST(active_version_cannot_be_deleted)
 {
 	struct fixture *f = *state;
 	const struct state_result *r;
@@ -52,8 +52,7 @@ active_version_cannot_be_deleted(void **state)
 	assert_true(value_defined(row_of(f, STATE_TABLE_VERSION, "eu/5")));
 }
 
-static void
-only_empty_region_can_be_deleted(void **state)
+TEST(only_empty_region_can_be_deleted)
 {
 	struct fixture *f = *state;
 	const struct state_result *r;
@@ -74,8 +73,7 @@ only_empty_region_can_be_deleted(void **state)
 	put_target(f, "eu/shop/deployment/web", 1, 2); /* the region can be recreated */
 }
 
-static void
-agents_do_not_create_regions(void **state)
+TEST(agents_do_not_create_regions)
 {
 	struct fixture *f = *state;
 	struct state_view *view;
@@ -91,8 +89,7 @@ agents_do_not_create_regions(void **state)
 	state_view_close(view);
 }
 
-static void
-reregistered_agent_is_not_deleted(void **state)
+TEST(reregistered_agent_is_not_deleted)
 {
 	struct fixture *f = *state;
 	uint64_t last;
@@ -111,8 +108,40 @@ reregistered_agent_is_not_deleted(void **state)
 	    json(f, "{\"agent\":\"n1\"}"))->code, ERR_NOTFOUND);
 }
 
-static void
-registration_size_is_limited(void **state)
+TEST(revoking_agent_deletes_its_token)
+{
+	struct fixture *f = *state;
+	const char *agent = "\"agent\":\"a1\",\"region\":\"eu\"";
+
+	does(f, STATE_CREATE_JOIN_TOKEN, json(f, "{%s,\"proof\":\"%064d\","
+	    "\"for_ns\":3600000000000}", agent, 1));
+	/* Garbage collection does not set `revoke`. */
+	for (int revoke = 0; revoke < 2; revoke++) {
+		does(f, STATE_REGISTER_AGENT, json(f, "{%s}", agent));
+		does(f, STATE_DELETE_AGENT, json(f, "{%s%s}", agent,
+		    revoke ? ",\"revoke\":true" : ""));
+		assert_int_equal(apply(f, STATE_USE_JOIN_TOKEN, json(f, "{%s,\"proof\":"
+		    "\"%064d\",\"used\":\"%064d\"}", agent, 1, 2))->code,
+		    revoke ? ERR_DENIED : OK);
+		assert_int_equal(apply(f, STATE_DELETE_REVOCATION, json(f,
+		    "{\"key\":\"agent/eu/a1\"}"))->code, revoke ? OK : ERR_NOTFOUND);
+	}
+}
+
+TEST(one_region_cannot_fill_deny_list)
+{
+	struct fixture *f = *state;
+
+	for (int i = 0; i <= STATE_REVOCATIONS_MAX; i++)
+		assert_int_equal(apply(f, STATE_REVOKE_CERTIFICATE, json(f,
+		    "{\"key\":\"agent/eu/a%d\"}", i))->code,
+		    i < STATE_REVOCATIONS_MAX ? OK : ERR_LIMIT);
+	does(f, STATE_REVOKE_CERTIFICATE, json(f, "{\"key\":\"agent/eu/a1\"}"));
+	does(f, STATE_REVOKE_CERTIFICATE, json(f, "{\"key\":\"agent/us/a1\"}"));
+	does(f, STATE_REVOKE_CERTIFICATE, json(f, "{\"key\":\"member/3\"}"));
+}
+
+TEST(registration_size_is_limited)
 {
 	struct fixture *f = *state;
 	struct buf name = { 0 }, bytes = { 0 };
@@ -129,8 +158,7 @@ registration_size_is_limited(void **state)
 }
 
 /* The state is so full that all other commands are refused. */
-static void
-deletes_run_in_full_state(void **state)
+TEST(deletes_run_in_full_state)
 {
 	static const struct {
 		enum state_command_kind kind;
@@ -168,59 +196,4 @@ deletes_run_in_full_state(void **state)
 		assert_int_equal(f->results->items[1 + i].code, OK);
 	state_batch_fini(&batch);
 	buf_fini(&bytes);
-}
-
-#define T(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-
-static void
-revoking_agent_deletes_its_token(void **state)
-{
-	struct fixture *f = *state;
-	const char *agent = "\"agent\":\"a1\",\"region\":\"eu\"";
-
-	does(f, STATE_CREATE_JOIN_TOKEN, json(f, "{%s,\"proof\":\"%064d\","
-	    "\"for_ns\":3600000000000}", agent, 1));
-	/* Garbage collection does not set `revoke`. */
-	for (int revoke = 0; revoke < 2; revoke++) {
-		does(f, STATE_REGISTER_AGENT, json(f, "{%s}", agent));
-		does(f, STATE_DELETE_AGENT, json(f, "{%s%s}", agent,
-		    revoke ? ",\"revoke\":true" : ""));
-		assert_int_equal(apply(f, STATE_USE_JOIN_TOKEN, json(f, "{%s,\"proof\":"
-		    "\"%064d\",\"used\":\"%064d\"}", agent, 1, 2))->code,
-		    revoke ? ERR_DENIED : OK);
-		assert_int_equal(apply(f, STATE_DELETE_REVOCATION, json(f,
-		    "{\"key\":\"agent/eu/a1\"}"))->code, revoke ? OK : ERR_NOTFOUND);
-	}
-}
-
-static void
-one_region_cannot_fill_deny_list(void **state)
-{
-	struct fixture *f = *state;
-
-	for (int i = 0; i <= STATE_REVOCATIONS_MAX; i++)
-		assert_int_equal(apply(f, STATE_REVOKE_CERTIFICATE, json(f,
-		    "{\"key\":\"agent/eu/a%d\"}", i))->code,
-		    i < STATE_REVOCATIONS_MAX ? OK : ERR_LIMIT);
-	does(f, STATE_REVOKE_CERTIFICATE, json(f, "{\"key\":\"agent/eu/a1\"}"));
-	does(f, STATE_REVOKE_CERTIFICATE, json(f, "{\"key\":\"agent/us/a1\"}"));
-	does(f, STATE_REVOKE_CERTIFICATE, json(f, "{\"key\":\"member/3\"}"));
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		T(deleting_all_bundles_falls_back_to_default),
-		T(active_version_cannot_be_deleted),
-		T(only_empty_region_can_be_deleted),
-		T(agents_do_not_create_regions),
-		T(reregistered_agent_is_not_deleted),
-		T(revoking_agent_deletes_its_token),
-		T(one_region_cannot_fill_deny_list),
-		T(registration_size_is_limited),
-		T(deletes_run_in_full_state),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -5,6 +5,8 @@
 
 #include "random.h"
 
+TEST_FIXTURE(setup, teardown);
+
 enum { ENTRIES = 400 };
 
 struct history {
@@ -59,8 +61,7 @@ replay(struct fixture *member, const struct history *history, uint64_t from,
 	}
 }
 
-static void
-replicas_converge_despite_restarts_and_restores(void **state)
+TEST(replicas_converge_despite_restarts_and_restores)
 {
 	struct fixture *f = *state, *member = fixture_new();
 	struct history *history;
@@ -105,8 +106,7 @@ replicas_converge_despite_restarts_and_restores(void **state)
 
 /* A member that is killed while applying has the state after some entry, and
  * continues from it. */
-static void
-killed_member_has_only_complete_entries(void **state)
+TEST(killed_member_has_only_complete_entries)
 {
 	struct fixture *f = *state, *member = fixture_new();
 	struct history *history;
@@ -171,8 +171,7 @@ model_decide(struct model *m, uint64_t revision, int64_t tick, uint64_t desired,
 	m->tick = tick;
 }
 
-static void
-target_matches_reference_model(void **state)
+TEST(target_matches_reference_model)
 {
 	struct fixture *f = *state;
 	struct model m = { .tick = INT64_MIN };
@@ -227,18 +226,4 @@ target_matches_reference_model(void **state)
 		assert_int_equal(wire_u64_or(row, "revision", 0), m.revision);
 	}
 	assert_true(applied > 50);
-}
-
-#define T(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		T(replicas_converge_despite_restarts_and_restores),
-		T(killed_member_has_only_complete_entries),
-		T(target_matches_reference_model),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

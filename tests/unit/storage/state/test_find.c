@@ -1,6 +1,8 @@
 /* Tests the lookup of objects by partial key. */
 #include "common.h"
 
+TEST_FIXTURE(setup, teardown);
+
 static enum err
 find(struct fixture *f, const char *pattern, struct str *ret)
 {
@@ -43,8 +45,7 @@ fill(struct fixture *f)
 	put_target(f, "us/shop/deployment/checkout", 1, 9);
 }
 
-static void
-unique_partial_key_matches(void **state)
+TEST(unique_partial_key_matches)
 {
 	struct fixture *f = *state;
 
@@ -62,8 +63,7 @@ unique_partial_key_matches(void **state)
 	assert_int_equal(find(f, "eu/*/cart", NULL), ERR_INVAL);
 }
 
-static void
-misspelled_key_gets_suggestion(void **state)
+TEST(misspelled_key_gets_suggestion)
 {
 	struct fixture *f = *state;
 
@@ -74,17 +74,4 @@ misspelled_key_gets_suggestion(void **state)
 	    "there is no target eu/shop/*/search");
 	expect_error(f, "ue/shop/*/checkout", ERR_NOTFOUND,
 	    "region ue has no target");
-}
-
-#define T(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		T(unique_partial_key_matches),
-		T(misspelled_key_gets_suggestion),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,6 +1,8 @@
 /* Tests single-use join tokens. */
 #include "common.h"
 
+TEST_FIXTURE(setup, teardown);
+
 #define PROOF "aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa"
 #define OTHER "bbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbb"
 
@@ -20,8 +22,7 @@ use(struct fixture *f, const char *region, const char *proof, const char *key)
 	    key))->code;
 }
 
-static void
-token_is_bound_to_one_key(void **state)
+TEST(token_is_bound_to_one_key)
 {
 	struct fixture *f = *state;
 
@@ -37,22 +38,8 @@ token_is_bound_to_one_key(void **state)
 	assert_int_equal(use(f, "eu", OTHER, OTHER), OK);
 }
 
-static void
-regions_have_separate_tokens_for_a_shared_id(void **state)
-{
-	struct fixture *f = *state;
-
-	put(f, "n1", PROOF, 60);
-	does(f, STATE_CREATE_JOIN_TOKEN, json(f, "{\"agent\":\"n1\",\"region\":\"us\","
-	    "\"proof\":\"" OTHER "\",\"for_ns\":60000000000}"));
-	assert_int_equal(use(f, "us", PROOF, PROOF), ERR_DENIED);
-	assert_int_equal(use(f, "us", OTHER, OTHER), OK);
-	assert_int_equal(use(f, "eu", PROOF, PROOF), OK);
-}
-
 /* The subject has the form that `regent cluster agent token` accepts. */
-static void
-audit_log_names_the_agent(void **state)
+TEST(audit_log_names_the_agent)
 {
 	static const char *const commands[] = { "create_join_token", "use_join_token" };
 	struct fixture *f = *state;
@@ -72,8 +59,19 @@ audit_log_names_the_agent(void **state)
 	}
 }
 
-static void
-token_expires(void **state)
+TEST(regions_have_separate_tokens_for_a_shared_id)
+{
+	struct fixture *f = *state;
+
+	put(f, "n1", PROOF, 60);
+	does(f, STATE_CREATE_JOIN_TOKEN, json(f, "{\"agent\":\"n1\",\"region\":\"us\","
+	    "\"proof\":\"" OTHER "\",\"for_ns\":60000000000}"));
+	assert_int_equal(use(f, "us", PROOF, PROOF), ERR_DENIED);
+	assert_int_equal(use(f, "us", OTHER, OTHER), OK);
+	assert_int_equal(use(f, "eu", PROOF, PROOF), OK);
+}
+
+TEST(token_expires)
 {
 	struct fixture *f = *state;
 
@@ -82,8 +80,7 @@ token_expires(void **state)
 	assert_int_equal(use(f, "eu", PROOF, PROOF), ERR_DENIED);
 }
 
-static void
-expired_tokens_are_evicted(void **state)
+TEST(expired_tokens_are_evicted)
 {
 	struct fixture *f = *state;
 	char name[16];
@@ -99,22 +96,4 @@ expired_tokens_are_evicted(void **state)
 	put(f, "n1", PROOF, 60);
 	assert_false(value_defined(row_of(f, STATE_TABLE_TOKEN, "a0")));
 	assert_true(value_defined(row_of(f, STATE_TABLE_TOKEN, "a1")));
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup_teardown(token_is_bound_to_one_key, setup,
-		    teardown),
-		cmocka_unit_test_setup_teardown(
-		    audit_log_names_the_agent, setup, teardown),
-		cmocka_unit_test_setup_teardown(
-		    regions_have_separate_tokens_for_a_shared_id, setup, teardown),
-		cmocka_unit_test_setup_teardown(token_expires, setup, teardown),
-		cmocka_unit_test_setup_teardown(
-		    expired_tokens_are_evicted, setup, teardown),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,6 +1,8 @@
 /* Tests actuation leases and fencing tokens in the state machine. */
 #include "common.h"
 
+TEST_FIXTURE(setup, teardown);
+
 static void
 put(struct fixture *f, const char *actuator)
 {
@@ -61,8 +63,7 @@ begin(struct fixture *f)
 	put(f, BY_LABELS);
 }
 
-static void
-lease_requires_matching_labels_and_hook(void **state)
+TEST(lease_requires_matching_labels_and_hook)
 {
 	struct fixture *f = *state;
 
@@ -89,8 +90,7 @@ lease_requires_matching_labels_and_hook(void **state)
 	assert_int_equal(lease(f, "a2", 0), ERR_REFUSED);
 }
 
-static void
-grant_checks_old_token_and_tokens_increase(void **state)
+TEST(grant_checks_old_token_and_tokens_increase)
 {
 	struct fixture *f = *state;
 	uint64_t first, second;
@@ -113,8 +113,7 @@ grant_checks_old_token_and_tokens_increase(void **state)
 	assert_true(token(f) > second);
 }
 
-static void
-unknown_outcome_gets_new_revision(void **state)
+TEST(unknown_outcome_gets_new_revision)
 {
 	struct fixture *f = *state;
 	uint64_t before;
@@ -136,8 +135,7 @@ unknown_outcome_gets_new_revision(void **state)
 	    0), before);
 }
 
-static void
-only_holder_advances_last_action(void **state)
+TEST(only_holder_advances_last_action)
 {
 	struct fixture *f = *state;
 	uint64_t old, now;
@@ -170,8 +168,7 @@ lost(struct fixture *f, uint64_t with, uint64_t of)
 	    (unsigned long long)of))->code;
 }
 
-static void
-undone_action_gets_new_revision(void **state)
+TEST(undone_action_gets_new_revision)
 {
 	struct fixture *f = *state;
 	uint64_t was;
@@ -191,8 +188,7 @@ undone_action_gets_new_revision(void **state)
 	assert_int_equal(done(f, token(f), revision(f)), OK);
 }
 
-static void
-decision_and_spec_update_keep_lease(void **state)
+TEST(decision_and_spec_update_keep_lease)
 {
 	struct fixture *f = *state;
 	uint64_t held;
@@ -225,8 +221,7 @@ decision_and_spec_update_keep_lease(void **state)
 }
 
 /* The lost members may have granted later tokens, and restored a backup. */
-static void
-recovery_skips_tokens_and_timelines_that_were_lost(void **state)
+TEST(recovery_skips_tokens_and_timelines_that_were_lost)
 {
 	struct fixture *f = *state;
 	struct state_status before;
@@ -242,22 +237,4 @@ recovery_skips_tokens_and_timelines_that_were_lost(void **state)
 	assert_text(wire_get(target(f), "lease"), "agent", "a1");
 	assert_false(value_defined(wire_get(target(f), "last_actuation")));
 	assert_int_equal(done(f, token(f), revision(f)), OK);
-}
-
-#define T(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		T(lease_requires_matching_labels_and_hook),
-		T(grant_checks_old_token_and_tokens_increase),
-		T(unknown_outcome_gets_new_revision),
-		T(only_holder_advances_last_action),
-		T(undone_action_gets_new_revision),
-		T(decision_and_spec_update_keep_lease),
-		T(recovery_skips_tokens_and_timelines_that_were_lost),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

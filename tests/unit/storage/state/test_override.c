@@ -2,6 +2,8 @@
 #include "base/fair_share.h"
 #include "common.h"
 
+TEST_FIXTURE(setup, teardown);
+
 enum { SOON_S = 100 };
 
 static struct value
@@ -56,8 +58,7 @@ decide(struct fixture *f, struct value object, int64_t tick, const char *more)
 	return arena_strndup(f->arena, reason.p, reason.len);
 }
 
-static void
-override_takes_effect_immediately(void **state)
+TEST(override_takes_effect_immediately)
 {
 	struct fixture *f = *state;
 	struct value row;
@@ -79,8 +80,7 @@ override_takes_effect_immediately(void **state)
 	    "{\"key\":\"" CHECKOUT "\"}"))->code, ERR_REFUSED);
 }
 
-static void
-override_outside_bounds_is_refused(void **state)
+TEST(override_outside_bounds_is_refused)
 {
 	struct fixture *f = *state;
 	const struct state_result *r;
@@ -101,8 +101,7 @@ override_outside_bounds_is_refused(void **state)
 	assert_true(value_defined(wire_get(target(f), "override")));
 }
 
-static void
-decision_cannot_contradict_override(void **state)
+TEST(decision_cannot_contradict_override)
 {
 	struct fixture *f = *state;
 	struct value before;
@@ -121,8 +120,7 @@ decision_cannot_contradict_override(void **state)
 	assert_true(value_defined(wire_get(target(f), "override")));
 }
 
-static void
-pause_keeps_current_replicas(void **state)
+TEST(pause_keeps_current_replicas)
 {
 	struct fixture *f = *state;
 
@@ -137,8 +135,7 @@ pause_keeps_current_replicas(void **state)
 	assert_int_equal(desired(f), 4);
 }
 
-static void
-override_ends_by_decision_after_expiry(void **state)
+TEST(override_ends_by_decision_after_expiry)
 {
 	struct fixture *f = *state;
 	int64_t until;
@@ -160,8 +157,7 @@ override_ends_by_decision_after_expiry(void **state)
 	assert_int_equal(n_overridden(f), 0);
 }
 
-static void
-old_expiry_does_not_end_new_override(void **state)
+TEST(old_expiry_does_not_end_new_override)
 {
 	struct fixture *f = *state;
 	struct value before;
@@ -177,8 +173,7 @@ old_expiry_does_not_end_new_override(void **state)
 	assert_true(value_defined(wire_get(target(f), "override")));
 }
 
-static void
-circuit_override_expires(void **state)
+TEST(circuit_override_expires)
 {
 	struct fixture *f = *state;
 	struct value row;
@@ -201,8 +196,7 @@ circuit_override_expires(void **state)
 	assert_int_equal(n_overridden(f), 0);
 }
 
-static void
-deleted_object_leaves_override_index(void **state)
+TEST(deleted_object_leaves_override_index)
 {
 	struct fixture *f = *state;
 
@@ -213,8 +207,7 @@ deleted_object_leaves_override_index(void **state)
 	assert_int_equal(n_overridden(f), 0);
 }
 
-static void
-duration_is_one_second_to_thirty_days(void **state)
+TEST(duration_is_one_second_to_thirty_days)
 {
 	static const struct {
 		const char *ns;
@@ -263,8 +256,7 @@ under_stop(struct fixture *f, const char *more)
 	    (unsigned long long)wire_u64_or(stop_of(f, CHECKOUT), "time", 0), more);
 }
 
-static void
-stop_covers_its_scope_and_writes_no_object(void **state)
+TEST(stop_covers_its_scope_and_writes_no_object)
 {
 	struct fixture *f = *state;
 	struct value before;
@@ -294,8 +286,7 @@ stop_covers_its_scope_and_writes_no_object(void **state)
 	assert_true(value_eq(target(f), before));
 }
 
-static void
-decision_applies_only_under_its_stop(void **state)
+TEST(decision_applies_only_under_its_stop)
 {
 	struct fixture *f = *state;
 	const char *during;
@@ -313,8 +304,7 @@ decision_applies_only_under_its_stop(void **state)
 	assert_string_equal(decide(f, target(f), 2, ",\"desired\":5"), "");
 }
 
-static void
-invalid_stop_is_rejected(void **state)
+TEST(invalid_stop_is_rejected)
 {
 	static const struct {
 		enum state_command_kind kind;
@@ -342,8 +332,7 @@ invalid_stop_is_rejected(void **state)
 	    ERR_NOTFOUND);
 }
 
-static void
-stops_of_namespaces_cannot_prevent_a_wider_one(void **state)
+TEST(stops_of_namespaces_cannot_prevent_a_wider_one)
 {
 	const int share = STATE_NAMESPACE_STOPS_MAX * LIMIT_REGION_SHARE / 100;
 	struct fixture *f = *state;
@@ -357,8 +346,7 @@ stops_of_namespaces_cannot_prevent_a_wider_one(void **state)
 	does(f, STATE_OVERRIDE_TARGET, key_args(f, "eu/*/*/*", ""));
 }
 
-static void
-full_state_refuses_objects_but_allows_overrides(void **state)
+TEST(full_state_refuses_objects_but_allows_overrides)
 {
 	struct fixture *f = *state;
 	struct str c = command(f, STATE_PUT_CIRCUIT, json(f, "{\"key\":\""
@@ -407,28 +395,4 @@ full_state_refuses_objects_but_allows_overrides(void **state)
 	assert_int_equal(forced.override.note.len, 0);
 	state_batch_fini(&batch);
 	buf_fini(&bytes);
-}
-
-int
-main(void)
-{
-#define T(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-	const struct CMUnitTest tests[] = {
-		T(override_takes_effect_immediately),
-		T(override_outside_bounds_is_refused),
-		T(decision_cannot_contradict_override),
-		T(pause_keeps_current_replicas),
-		T(override_ends_by_decision_after_expiry),
-		T(old_expiry_does_not_end_new_override),
-		T(circuit_override_expires),
-		T(deleted_object_leaves_override_index),
-		T(duration_is_one_second_to_thirty_days),
-		T(stop_covers_its_scope_and_writes_no_object),
-		T(decision_applies_only_under_its_stop),
-		T(invalid_stop_is_rejected),
-		T(stops_of_namespaces_cannot_prevent_a_wider_one),
-		T(full_state_refuses_objects_but_allows_overrides),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

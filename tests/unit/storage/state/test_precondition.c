@@ -1,6 +1,8 @@
 /* Tests the if_revision precondition on every mutating command. */
 #include "common.h"
 
+TEST_FIXTURE(setup, teardown);
+
 #define A "eu/p/d/a"
 #define C "eu/p/circuit/c"
 #define KEY "\"pem\":\"-----BEGIN PUBLIC KEY-----\",\"alg\":\"ES256\""
@@ -31,8 +33,7 @@ at(struct fixture *f, enum state_table table, const char *key)
 }
 
 /* Each command is refused for an older revision and accepted for the current one. */
-static void
-every_command_checks_revision(void **state)
+TEST(every_command_checks_revision)
 {
 	static const struct {
 		enum state_command_kind kind;
@@ -104,8 +105,7 @@ every_command_checks_revision(void **state)
 }
 
 /* A missing object is at revision 0, also for chunked uploads. */
-static void
-revision_zero_means_absent(void **state)
+TEST(revision_zero_means_absent)
 {
 	struct fixture *f = *state;
 	const char *bundle = upload(f, 'a', 1000);
@@ -120,17 +120,4 @@ revision_zero_means_absent(void **state)
 	    ",\"if_revision\":0")->code, OK);
 	assert_int_equal(put_document(f, "eu", "x", "[]",
 	    ",\"if_revision\":0")->code, ERR_CONFLICT);
-}
-
-#define T(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		T(every_command_checks_revision),
-		T(revision_zero_means_absent),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,6 +1,8 @@
 /* Tests the pagination of list queries. */
 #include "common.h"
 
+TEST_FIXTURE(setup, teardown);
+
 enum { MANY = STATE_TARGETS_MAX, AT_ONCE = 500 };
 
 /* Opens a state that is large enough for the maximum number of objects. */
@@ -34,8 +36,7 @@ put_many(struct fixture *f)
 	buf_fini(&bytes);
 }
 
-static void
-maximum_number_of_objects_is_listed(void **state)
+TEST(maximum_number_of_objects_is_listed)
 {
 	struct state_list_query query = { .limit = 1000, .bytes = 50000 };
 	struct fixture *f = *state;
@@ -69,8 +70,7 @@ maximum_number_of_objects_is_listed(void **state)
 }
 
 /* Neither the last page nor an empty list has a cursor. */
-static void
-last_page_has_no_cursor(void **state)
+TEST(last_page_has_no_cursor)
 {
 	struct state_list_query query = { .limit = 2 };
 	struct fixture *f = *state;
@@ -111,8 +111,7 @@ decide(struct fixture *f, int tick)
 }
 
 /* Page in both directions, over all objects and over one. */
-static void
-decision_pages_continue_from_cursor(void **state)
+TEST(decision_pages_continue_from_cursor)
 {
 	struct fixture *f = *state;
 	struct state_view *view;
@@ -142,18 +141,4 @@ decision_pages_continue_from_cursor(void **state)
 		assert_int_equal(n, 7);
 	}
 	state_view_close(view);
-}
-
-#define T(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		T(maximum_number_of_objects_is_listed),
-		T(last_page_has_no_cursor),
-		T(decision_pages_continue_from_cursor),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

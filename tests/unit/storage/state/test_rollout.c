@@ -1,6 +1,8 @@
 /* Tests the steps, phase transitions and canary selection of rollouts. */
 #include "common.h"
 
+TEST_FIXTURE(setup, teardown);
+
 #define WEB "eu/shop/deployment/web"
 #define API "eu/shop/deployment/api"
 #define NO_REPLAY "\"replay\":0"
@@ -91,8 +93,7 @@ decision_applies(struct fixture *f, const char *key, uint64_t version,
 	return wire_u64_or(r->value, "applied", 0) == 1;
 }
 
-static void
-rollout_advances_through_steps(void **state)
+TEST(rollout_advances_through_steps)
 {
 	struct fixture *f = *state;
 
@@ -110,8 +111,7 @@ rollout_advances_through_steps(void **state)
 	assert_int_equal(active(f).version, 1);
 }
 
-static void
-zero_duration_steps_are_skipped(void **state)
+TEST(zero_duration_steps_are_skipped)
 {
 	struct fixture *f = *state;
 
@@ -123,8 +123,7 @@ zero_duration_steps_are_skipped(void **state)
 	expect_phase(f, 2, ROW_STEP_ALL, ROW_DONE);
 }
 
-static void
-candidate_controls_only_the_canary(void **state)
+TEST(candidate_controls_only_the_canary)
 {
 	struct fixture *f = *state;
 	struct row_active row;
@@ -150,8 +149,7 @@ candidate_controls_only_the_canary(void **state)
 	assert_true(decision_applies(f, WEB, 1, row.activation));
 }
 
-static void
-canary_can_be_selected_by_zone(void **state)
+TEST(canary_can_be_selected_by_zone)
 {
 	struct fixture *f = *state;
 	static const struct {
@@ -179,8 +177,7 @@ canary_can_be_selected_by_zone(void **state)
 	}
 }
 
-static void
-failed_step_needs_note_to_advance(void **state)
+TEST(failed_step_needs_note_to_advance)
 {
 	struct fixture *f = *state;
 	struct row_rollout_step passed;
@@ -205,8 +202,7 @@ failed_step_needs_note_to_advance(void **state)
 	assert_true(str_eq_c(passed.note, "it is meant"));
 }
 
-static void
-abort_keeps_stop_reason(void **state)
+TEST(abort_keeps_stop_reason)
 {
 	struct fixture *f = *state;
 
@@ -221,8 +217,7 @@ abort_keeps_stop_reason(void **state)
 	assert_int_equal(act(f, STATE_ABORT_ROLLOUT, "")->code, ERR_REFUSED);
 }
 
-static void
-pause_keeps_step(void **state)
+TEST(pause_keeps_step)
 {
 	struct fixture *f = *state;
 
@@ -235,8 +230,7 @@ pause_keeps_step(void **state)
 	expect_phase(f, 1, ROW_STEP_SHADOW, ROW_IN_PROGRESS);
 }
 
-static void
-comparison_is_saved_with_its_step(void **state)
+TEST(comparison_is_saved_with_its_step)
 {
 	struct fixture *f = *state;
 	struct value found;
@@ -267,8 +261,7 @@ push_by_rules(struct fixture *f, char c)
 		upload(f, c, 1000)));
 }
 
-static void
-push_with_rules_starts_rollout(void **state)
+TEST(push_with_rules_starts_rollout)
 {
 	struct fixture *f = *state;
 
@@ -286,7 +279,6 @@ push_with_rules_starts_rollout(void **state)
 	assert_int_equal(active(f).version, 3);
 	assert_false(active(f).rollout.known);
 }
-
 
 /* Brings version 2 to a canary step on WEB, which it shrinks from 9 to 4. */
 static void
@@ -316,8 +308,7 @@ overrule(struct fixture *f, enum state_command_kind kind, int version)
 	    version))->code;
 }
 
-static void
-failed_canary_restores_only_its_targets(void **state)
+TEST(failed_canary_restores_only_its_targets)
 {
 	struct fixture *f = *state;
 
@@ -329,8 +320,7 @@ failed_canary_restores_only_its_targets(void **state)
 	assert_int_equal(wire_u64_or(active(f).rollout.restored, WEB, 0), 9);
 }
 
-static void
-restore_respects_an_override(void **state)
+TEST(restore_respects_an_override)
 {
 	struct fixture *f = *state;
 
@@ -340,8 +330,7 @@ restore_respects_an_override(void **state)
 	assert_int_equal(restored_size(f, WEB), 0);
 }
 
-static void
-failed_watch_reactivates_the_baseline(void **state)
+TEST(failed_watch_reactivates_the_baseline)
 {
 	struct fixture *f = *state;
 
@@ -365,8 +354,7 @@ failed_watch_reactivates_the_baseline(void **state)
 	expect_phase(f, 1, ROW_STEP_ALL, ROW_STOPPED);
 }
 
-static void
-passed_watch_ends(void **state)
+TEST(passed_watch_ends)
 {
 	struct fixture *f = *state;
 
@@ -377,8 +365,7 @@ passed_watch_ends(void **state)
 	assert_int_equal(act(f, STATE_ABORT_ROLLOUT, "")->code, ERR_NOTFOUND);
 }
 
-static void
-approval_repeats_a_failed_step_and_skips_an_inconclusive_one(void **state)
+TEST(approval_repeats_a_failed_step_and_skips_an_inconclusive_one)
 {
 	struct fixture *f = *state;
 
@@ -392,8 +379,7 @@ approval_repeats_a_failed_step_and_skips_an_inconclusive_one(void **state)
 	expect_phase(f, 2, ROW_STEP_ALL, ROW_DONE);
 }
 
-static void
-large_evidence_does_not_block_a_rollback(void **state)
+TEST(large_evidence_does_not_block_a_rollback)
 {
 	struct fixture *f = *state;
 
@@ -412,8 +398,7 @@ large_evidence_does_not_block_a_rollback(void **state)
 	expect_phase(f, 1, ROW_STEP_ALL, ROW_STOPPED);
 }
 
-static void
-rollback_ends_the_open_period(void **state)
+TEST(rollback_ends_the_open_period)
 {
 	struct fixture *f = *state;
 	const char *key = "eu/shop/circuit/db";
@@ -430,31 +415,4 @@ rollback_ends_the_open_period(void **state)
 	assert_int_equal(number_of(f, STATE_TABLE_CIRCUIT, key, "open_until"), later);
 	does(f, STATE_ROLLBACK_BUNDLE, json(f, "{\"region\":\"eu\"}"));
 	assert_int_equal(number_of(f, STATE_TABLE_CIRCUIT, key, "open_until"), active(f).time);
-}
-
-int
-main(void)
-{
-#define T(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
-	const struct CMUnitTest tests[] = {
-		T(rollout_advances_through_steps),
-		T(zero_duration_steps_are_skipped),
-		T(candidate_controls_only_the_canary),
-		T(canary_can_be_selected_by_zone),
-		T(failed_step_needs_note_to_advance),
-		T(abort_keeps_stop_reason),
-		T(pause_keeps_step),
-		T(comparison_is_saved_with_its_step),
-		T(push_with_rules_starts_rollout),
-		T(failed_canary_restores_only_its_targets),
-		T(restore_respects_an_override),
-		T(failed_watch_reactivates_the_baseline),
-		T(passed_watch_ends),
-		T(approval_repeats_a_failed_step_and_skips_an_inconclusive_one),
-		T(large_evidence_does_not_block_a_rollback),
-		T(rollback_ends_the_open_period),
-	};
-#undef T
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

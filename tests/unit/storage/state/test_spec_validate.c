@@ -2,8 +2,9 @@
 #include "api/row/scaling_spec.h"
 #include "common.h"
 
-static void
-key_needs_four_parts(void **state)
+TEST_FIXTURE(setup, teardown);
+
+TEST(key_needs_four_parts)
 {
 	struct fixture *f = *state;
 	struct state_key key;
@@ -44,8 +45,7 @@ expect_target_error(struct fixture *f, const char *spec, const char *text)
 		assert_string_equal(f->diag.text, text);
 }
 
-static void
-invalid_target_error_names_field(void **state)
+TEST(invalid_target_error_names_field)
 {
 	struct fixture *f = *state;
 
@@ -94,8 +94,7 @@ invalid_target_error_names_field(void **state)
 	    "labels: names and values must be text");
 }
 
-static void
-invalid_circuit_error_names_field(void **state)
+TEST(invalid_circuit_error_names_field)
 {
 	struct fixture *f = *state;
 
@@ -120,8 +119,7 @@ invalid_circuit_error_names_field(void **state)
 #define CPU "{\"resource\":\"cpu\",\"utilization\":70}"
 #define DEPTH "{\"name\":\"depth\",\"query\":\"sum(x)\",\"per_replica\":100}"
 
-static void
-invalid_metrics_or_slo_error_names_field(void **state)
+TEST(invalid_metrics_or_slo_error_names_field)
 {
 	static const char *const cases[][2] = {
 		{ METRICS(CPU "," DEPTH ",{\"name\":\"lag\",\"value\":0.5}"), NULL },
@@ -172,8 +170,7 @@ invalid_metrics_or_slo_error_names_field(void **state)
 		expect_target_error(*state, cases[i][0], cases[i][1]);
 }
 
-static void
-entries_are_limited_by_kind(void **state)
+TEST(entries_are_limited_by_kind)
 {
 	static const struct {
 		const char *fields;
@@ -196,8 +193,7 @@ entries_are_limited_by_kind(void **state)
 	}
 }
 
-static void
-cpu_is_inverse_unless_its_entry_says_otherwise(void **state)
+TEST(cpu_is_inverse_unless_its_entry_says_otherwise)
 {
 	static const char *const cases[][2] = {
 		{ METRICS(CPU), "[\"cpu_avg\"]" },
@@ -214,8 +210,7 @@ cpu_is_inverse_unless_its_entry_says_otherwise(void **state)
 	}
 }
 
-static void
-slo_is_parsed_into_milliseconds_and_a_fraction(void **state)
+TEST(slo_is_parsed_into_milliseconds_and_a_fraction)
 {
 	static const struct {
 		const char *slo;
@@ -239,8 +234,7 @@ slo_is_parsed_into_milliseconds_and_a_fraction(void **state)
 	assert_false(scaling_spec_slo(&spec, &latency_ms, &budget));
 }
 
-static void
-named_metric_without_another_source_is_a_gauge(void **state)
+TEST(named_metric_without_another_source_is_a_gauge)
 {
 	struct fixture *f = *state;
 	struct row_target_spec spec;
@@ -254,28 +248,4 @@ named_metric_without_another_source_is_a_gauge(void **state)
 	    json(f, "{\"q\":\"y\",\"depth\":\"sum(x)\"}")));
 	assert_true(value_eq(scaling_spec_gauges(f->arena, &spec),
 	    json(f, "{\"g\":\"last\",\"jobs\":\"sum\",\"lag\":\"max\"}")));
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup_teardown(key_needs_four_parts, setup,
-		    teardown),
-		cmocka_unit_test_setup_teardown(
-		    invalid_target_error_names_field, setup, teardown),
-		cmocka_unit_test_setup_teardown(
-		    invalid_circuit_error_names_field, setup, teardown),
-		cmocka_unit_test_setup_teardown(
-		    invalid_metrics_or_slo_error_names_field, setup, teardown),
-		cmocka_unit_test_setup_teardown(entries_are_limited_by_kind, setup, teardown),
-		cmocka_unit_test_setup_teardown(
-		    cpu_is_inverse_unless_its_entry_says_otherwise, setup, teardown),
-		cmocka_unit_test_setup_teardown(
-		    slo_is_parsed_into_milliseconds_and_a_fraction, setup, teardown),
-		cmocka_unit_test_setup_teardown(
-		    named_metric_without_another_source_is_a_gauge, setup, teardown),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,6 +2,8 @@
  * were compacted. */
 #include "common.h"
 
+TEST_FIXTURE(setup, teardown);
+
 /* Formats all changes as "revision region kind key", with "!" for deletions,
  * fetching `limit` at a time. */
 static const char *
@@ -34,8 +36,7 @@ changes(struct fixture *f, const char *region, uint64_t since, size_t limit)
 	return all;
 }
 
-static void
-object_is_reported_once_at_latest_revision(void **state)
+TEST(object_is_reported_once_at_latest_revision)
 {
 	struct fixture *f = *state;
 
@@ -56,8 +57,7 @@ object_is_reported_once_at_latest_revision(void **state)
 }
 
 /* Deletions and documents have no row with the revision of their last change. */
-static void
-deletions_and_documents_are_reported_once(void **state)
+TEST(deletions_and_documents_are_reported_once)
 {
 	struct fixture *f = *state;
 
@@ -73,8 +73,7 @@ deletions_and_documents_are_reported_once(void **state)
 	assert_string_equal(changes(f, "eu", 0, 99), "4 eu/p/d/a!, 9 x, ");
 }
 
-static void
-bundles_and_documents_are_reported_by_region(void **state)
+TEST(bundles_and_documents_are_reported_by_region)
 {
 	struct fixture *f = *state;
 
@@ -84,8 +83,7 @@ bundles_and_documents_are_reported_by_region(void **state)
 }
 
 /* A new region's stream continues that of "*", so there is no gap. */
-static void
-new_region_has_no_gap(void **state)
+TEST(new_region_has_no_gap)
 {
 	struct fixture *f = *state;
 
@@ -97,8 +95,7 @@ new_region_has_no_gap(void **state)
 }
 
 /* Compaction is detected both for a region's latest change and for an earlier one. */
-static void
-compacted_revision_is_an_error(void **state)
+TEST(compacted_revision_is_an_error)
 {
 	struct state_change_query query = { .limit = 9 };
 	struct fixture *f = *state;
@@ -124,20 +121,4 @@ compacted_revision_is_an_error(void **state)
 	    &revision, &f->diag), OK);
 	assert_int_equal(list.len, 0);
 	state_view_close(view);
-}
-
-#define T(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		T(object_is_reported_once_at_latest_revision),
-		T(deletions_and_documents_are_reported_once),
-		T(bundles_and_documents_are_reported_by_region),
-		T(new_region_has_no_gap),
-		T(compacted_revision_is_an_error),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

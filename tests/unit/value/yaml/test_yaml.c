@@ -1,11 +1,6 @@
 /* Tests YAML parsing in strict and OPA-compatible mode. */
-#include <stdarg.h>
-#include <stddef.h>
-#include <setjmp.h>
-#include <stdint.h>
-#include <cmocka.h>
-
 #include "rego/tool.h"
+#include "unit/harness.h"
 
 static int
 setup(void **state)
@@ -20,6 +15,8 @@ teardown(void **state)
 	arena_free(*state);
 	return 0;
 }
+
+TEST_FIXTURE(setup, teardown);
 
 static void
 expect(struct arena *arena, const char *yaml, const char *json)
@@ -50,8 +47,7 @@ expect_error(struct arena *arena, const char *yaml, enum err e, unsigned row,
 	assert_string_equal(diag.text, text);
 }
 
-static void
-collections_nest_in_both_styles(void **state)
+TEST(collections_nest_in_both_styles)
 {
 	expect(*state, "b:\n- 1\n- {x: [2, 3]}\na:\n  c: ''\n",
 	    "{\"a\":{\"c\":\"\"},\"b\":[1,{\"x\":[2,3]}]}");
@@ -61,8 +57,7 @@ collections_nest_in_both_styles(void **state)
 	expect(*state, "--- 1\n...\n", "1");
 }
 
-static void
-numbers_convert_to_json_syntax(void **state)
+TEST(numbers_convert_to_json_syntax)
 {
 	expect(*state, "[1.0, 1e3, 0.10, -0, 12345678901234567890]",
 	    "[1.0,1e3,0.10,-0,12345678901234567890]");
@@ -74,8 +69,7 @@ numbers_convert_to_json_syntax(void **state)
 	    "[9223372036854775807,\"0x8000000000000000\"]");
 }
 
-static void
-only_core_schema_keywords_are_resolved(void **state)
+TEST(only_core_schema_keywords_are_resolved)
 {
 	expect(*state, "[true, FALSE, Null, ~, yes, no, on, off, y, tRue]",
 	    "[true,false,null,null,\"yes\",\"no\",\"on\",\"off\",\"y\","
@@ -84,22 +78,19 @@ only_core_schema_keywords_are_resolved(void **state)
 	    "[\"2026-01-31\",\"12:30:45\",\"<<\"]");
 }
 
-static void
-keys_become_strings(void **state)
+TEST(keys_become_strings)
 {
 	expect(*state, "{1: a, true: b, 1.50: c, ~: d}",
 	    "{\"1\":\"a\",\"1.50\":\"c\",\"null\":\"d\",\"true\":\"b\"}");
 }
 
-static void
-block_scalars_are_strings(void **state)
+TEST(block_scalars_are_strings)
 {
 	expect(*state, "a: |\n  1\n  2\nb: >-\n  x\n  y\nc: |\n  true\n",
 	    "{\"a\":\"1\\n2\\n\",\"b\":\"x y\",\"c\":\"true\\n\"}");
 }
 
-static void
-only_core_tags_are_accepted(void **state)
+TEST(only_core_tags_are_accepted)
 {
 	expect(*state, "[!!str 1, !!int '1', ! 1, !!seq [], !!map {}]",
 	    "[\"1\",1,\"1\",[],{}]");
@@ -109,8 +100,7 @@ only_core_tags_are_accepted(void **state)
 	    "this tag is not supported");
 }
 
-static void
-strict_mode_rejects_unsafe_features(void **state)
+TEST(strict_mode_rejects_unsafe_features)
 {
 	struct buf deep = { 0 };
 
@@ -134,8 +124,7 @@ strict_mode_rejects_unsafe_features(void **state)
 	buf_fini(&deep);
 }
 
-static void
-conflicting_duplicate_key_is_rejected(void **state)
+TEST(conflicting_duplicate_key_is_rejected)
 {
 	struct diag diag = { 0 };
 	struct value v;
@@ -145,8 +134,7 @@ conflicting_duplicate_key_is_rejected(void **state)
 	assert_string_equal(diag.text, "duplicate key in this mapping");
 }
 
-static void
-syntax_error_has_line_number(void **state)
+TEST(syntax_error_has_line_number)
 {
 	struct diag diag = { 0 };
 	struct value v;
@@ -156,8 +144,6 @@ syntax_error_has_line_number(void **state)
 	assert_int_equal(diag.row, 3);
 	assert_true(diag.text[0] != '\0');
 }
-
-#define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
 
 static void
 check_data(struct arena *arena, const char *text, const char *want)
@@ -174,12 +160,10 @@ check_data(struct arena *arena, const char *text, const char *want)
 	buf_fini(&out);
 }
 
-static void
-opa_mode_expands_aliases_and_merges(void **state)
+TEST_WITH(opa_mode_expands_aliases_and_merges, NULL, NULL)
 {
 	struct arena *arena = arena_new();
 
-	UNUSED(state);
 	check_data(arena, "a: &x [1, {b: 2}]\nc: *x\nd: [*x, *x]",
 	    "{\"a\":[1,{\"b\":2}],\"c\":[1,{\"b\":2}],"
 	    "\"d\":[[1,{\"b\":2}],[1,{\"b\":2}]]}");
@@ -194,12 +178,10 @@ opa_mode_expands_aliases_and_merges(void **state)
 }
 
 /* The expected values come from the real opa. */
-static void
-opa_mode_scalars_match_go(void **state)
+TEST_WITH(opa_mode_scalars_match_go, NULL, NULL)
 {
 	struct arena *arena = arena_new();
 
-	UNUSED(state);
 	check_data(arena, "[0xffffffffffffffff, 1_000.5, 1_0e3, +_1, ._5, "
 	    "-0x8000000000000000, 18446744073709551616, 1e400]",
 	    "[18446744073709551615,1000.5,10000,1,\"._5\","
@@ -220,13 +202,11 @@ opa_mode_scalars_match_go(void **state)
 	arena_free(arena);
 }
 
-static void
-opa_mode_errors_match_go(void **state)
+TEST_WITH(opa_mode_errors_match_go, NULL, NULL)
 {
 	struct arena *arena = arena_new();
 	struct buf laughs = { 0 }, deep = { 0 };
 
-	UNUSED(state);
 	check_data(arena, "a: [1, 2\nb: 3\n",
 	    "yaml: line 1: did not find expected ',' or ']'");
 	check_data(arena, "a:\n\t- 1\n", "yaml: line 2: found character that "
@@ -253,25 +233,4 @@ opa_mode_errors_match_go(void **state)
 	buf_fini(&laughs);
 	buf_fini(&deep);
 	arena_free(arena);
-}
-
-int
-main(void)
-{
-	const struct CMUnitTest tests[] = {
-		TEST(collections_nest_in_both_styles),
-		TEST(numbers_convert_to_json_syntax),
-		TEST(only_core_schema_keywords_are_resolved),
-		TEST(keys_become_strings),
-		TEST(block_scalars_are_strings),
-		TEST(only_core_tags_are_accepted),
-		TEST(strict_mode_rejects_unsafe_features),
-		TEST(conflicting_duplicate_key_is_rejected),
-		TEST(syntax_error_has_line_number),
-		cmocka_unit_test(opa_mode_expands_aliases_and_merges),
-		cmocka_unit_test(opa_mode_scalars_match_go),
-		cmocka_unit_test(opa_mode_errors_match_go),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }
